@@ -58,7 +58,7 @@ const runBuiltFiles: Plugin = {
   resolveId(source, importer) {
     if (!importer || !source.startsWith('.') || !/\/(?:src|dist)\//.test(source)) return undefined;
     const built = posix.join(posix.dirname(importer), source.replace('/src/', '/dist/'));
-    const candidates = ['node/', 'unexported/', ''].map((folder) =>
+    const candidates = ['bundled/', 'unexported/', ''].map((folder) =>
       built.replace('/packages/decoraft/dist/', `$&${folder}`),
     );
     return candidates.find((path) => existsSync(path));

@@ -1,5 +1,5 @@
 /**
- * Joins the compiled modules of the package `decoraft` into a few chunks in `dist/node/`. Node.js spends more
+ * Joins the compiled modules of the package `decoraft` into a few chunks in `dist/bundled/`. Node.js spends more
  * time on finding and linking hundreds of modules than on running them. Runs after the compiler.
  *
  * The export condition `node` selects the chunks. Browsers get the single modules, so that their bundlers can
@@ -25,16 +25,25 @@ const STAMP = join(DIST, 'unexported/inputs.sha256');
  * would take a second for `server`.
  */
 const CHUNKS = {
-  base: /^(?:base|protocol)\/index/,
-  socket: /^rpc\/websocket\.node/,
+  base: /^toolkit\/(?:base|protocol)\/index/,
+  socket: /^toolkit\/rpc\/websocket\.node/,
   client: /^entries\/(?:generated-)?client/,
   // Machines and certificates both need it, and a client with a secret should not load the machines.
   reflection: /node_modules\/reflect-metadata/,
   machines: /^entries\/(?:index|generated-server)/,
+  'workflow-classes': /^entries\/workflows/,
   membership: /^entries\/(?:membership|sharding)/,
-  tls: /^rpc\/security\/client-tls/,
-  certificates: /^rpc\/security\/certificates/,
-  loaders: /^(?:console\/page|rpc\/security\/server-tls|storage\/(?:directory-lock|rows\/engine))\./,
+  tls: /^toolkit\/rpc\/security\/client-tls/,
+  certificates: /^toolkit\/rpc\/security\/certificates/,
+  loaders:
+    /^(?:features\/console\/page|toolkit\/rpc\/security\/server-tls|toolkit\/storage\/(?:directory-lock|rows\/engine))\./,
+  // A node that is assembled by hand only loads its own features. Each follows those that it builds on.
+  parts: /^entries\/parts/,
+  ...Object.fromEntries(
+    ['pauses', 'export', 'workflows', 'placement', 'backup', 'monitoring', 'erasure', 'repair'].map(
+      (name) => [name, new RegExp(`^features/${name}/public`)],
+    ),
+  ),
   server: /^entries\/server/,
   testing: /^entries\/testing/,
 };
@@ -61,15 +70,16 @@ const OTHER_PACKAGES = new RegExp(`^(?!${LIBRARIES.join('|')})[@a-z](?!:)`);
 /** The launcher finds files relative to its own path, and imports no other module. */
 const LAUNCHER = 'entries/bin.js';
 /** Only text, and large: see `console-page/build.mjs`. */
-const CONSOLE_PAGE = join(DIST, 'console/bundle.js');
+const CONSOLE_PAGE = join(DIST, 'features/console/bundle.js');
 
 const { exports } = readJson(join(PACKAGE, 'package.json'));
 const modules = listModules();
 const stamp = hashInputs();
 if (!existsSync(STAMP) || readFileSync(STAMP, 'utf8') !== stamp) {
-  for (const folder of ['unexported', 'node']) rmSync(join(DIST, folder), { recursive: true, force: true });
+  for (const folder of ['unexported', 'bundled'])
+    rmSync(join(DIST, folder), { recursive: true, force: true });
   await bundle();
-  writeFileSync(join(DIST, 'node/LICENSES.txt'), LIBRARIES.map(readLicense).join('\n\n'));
+  writeFileSync(join(DIST, 'bundled/LICENSES.txt'), LIBRARIES.map(readLicense).join('\n\n'));
   writeFileSync(STAMP, stamp);
 }
 
@@ -99,10 +109,10 @@ function hashInputs() {
 
 /** A file is shipped if it has code of its own, or if `import()` or an export of the package names it. */
 function getOutputPath({ facadeModuleId, moduleIds, name }, importedLater) {
-  const isNamed = Object.values(exports).some(({ node }) => node === `./dist/node/${name}.js`);
+  const isNamed = Object.values(exports).some(({ node }) => node === `./dist/bundled/${name}.js`);
   const isExported = isNamed || name.endsWith('/index');
   const isShipped = moduleIds.length > 0 || importedLater.has(facadeModuleId) || isExported;
-  return `${isShipped ? 'node' : 'unexported'}/${name}.js`;
+  return `${isShipped ? 'bundled' : 'unexported'}/${name}.js`;
 }
 
 async function bundle() {
@@ -132,7 +142,7 @@ async function bundle() {
     output: {
       dir: DIST,
       entryFileNames: (chunk) => getOutputPath(chunk, importedLater),
-      chunkFileNames: 'node/chunks/[name].js',
+      chunkFileNames: 'bundled/chunks/[name].js',
       codeSplitting: { groups },
       // Errors and the registration of machines use the names of classes.
       keepNames: true,

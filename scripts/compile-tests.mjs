@@ -139,7 +139,7 @@ function hashSources(folder) {
 function hashGenerator() {
   const patterns = [
     'codegen/src/**',
-    'packages/decoraft/src/protocol/**',
+    'packages/decoraft/src/toolkit/protocol/**',
     'scripts/{compile-tests,later-releases}.mjs',
   ];
   return hashFiles(globSync(patterns, { cwd: BASE, absolute: true }).toSorted());

@@ -11,6 +11,7 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
 import { connect } from 'decoraft/client';
+import { openPlacement } from 'decoraft/features/placement';
 import { ClusterAdmin } from 'decoraft/server';
 import { until } from '../../test/support/node-process.js';
 import { Rig } from '../durable/rig.js';
@@ -55,12 +56,13 @@ await (task === 'split' ? split() : replayAndRepair());
 
 async function split(): Promise<void> {
   const admin = new ClusterAdmin({ addresses });
-  const isSplit = async () => (await admin.getPlacement()).groups.every((group) => group.split?.isDone);
+  const isSplit = async () =>
+    (await openPlacement(admin).overview()).groups.every((group) => group.split?.isDone);
   const done = new AbortController();
   let payer = 0;
   const paying = probe(() => market.pay(getKey(++payer), getKey(payer + 1), 1), done.signal);
   await time('split, until the hand-over', async () => {
-    await admin.startSplit('members');
+    await openPlacement(admin).startSplit('members');
     await until('the split has finished', () => pause(250).then(isSplit), LIMIT_MS);
   });
   await time('purge of the parent', () =>

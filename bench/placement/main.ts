@@ -9,6 +9,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { type Cluster, connect } from 'decoraft/client';
+import { openPlacement } from 'decoraft/features/placement';
 import { getSlot, SLOT_COUNT } from 'decoraft/internal/protocol';
 import { ClusterAdmin } from 'decoraft/server';
 import { KeyValueClient } from '../../examples/key-value/src/generated/key-value.client.js';
@@ -196,9 +197,9 @@ async function scale(): Promise<void> {
   report(`${describeCounts(await nodes.untilBalanced(GROUPS))} after ${formatSince(startMs)}`);
   startMs = performance.now();
   const admin = new ClusterAdmin({ addresses: nodes.addresses });
-  for (const id of 'def') await admin.setDraining(id, true);
+  for (const id of 'def') await openPlacement(admin).setDraining(id, true);
   await until('they are empty', async () => {
-    const { nodes: all } = await pause(250).then(() => admin.getPlacement());
+    const { nodes: all } = await pause(250).then(() => openPlacement(admin).overview());
     return all.every(
       ({ isDraining, replicas, votesInMain }) => !isDraining || (replicas === 0 && !votesInMain),
     );

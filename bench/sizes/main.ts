@@ -1,7 +1,7 @@
 /** Prints the sizes of the code that browsers load: `npm run bench -- sizes`. */
 import { fileURLToPath } from 'node:url';
 import { gzipSync } from 'node:zlib';
-import { loadPage } from 'decoraft/internal/console';
+import { loadPage } from 'decoraft/internal/features/console';
 import { bundle } from '../../test/web/bundle.js';
 
 const HOOKS = "import * as hooks from '@decoraft/react'; globalThis.hooks = hooks;";

@@ -1,4 +1,5 @@
-import { cmd, rpc, RpcService, StateMachine, type Steps, Workflow, workflow } from 'decoraft';
+import { cmd, rpc, RpcService, StateMachine } from 'decoraft';
+import { type Steps, Workflow, workflow } from 'decoraft/workflows';
 
 export class Venue extends StateMachine {
   private held = 0;

@@ -11,10 +11,10 @@ import { bootstrapLog, GroupState, MemberDirectory } from 'decoraft/internal/hos
 import { localProject } from 'decoraft/internal/project';
 import { type Entry, toIndex, type Index, NO_NODE, nodeId, toTerm } from 'decoraft/internal/raft';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
-import { Replica } from 'decoraft/internal/state-machine';
 import { durableStorage, type NodeLog } from 'decoraft/internal/storage';
 import { setImmediate as turn } from 'node:timers/promises';
 import { KeyValue } from '../../examples/key-value/src/generated/operations.js';
+import { FullReplica } from '../../test/support/replicas.js';
 
 const TERM = toTerm(1);
 const ENTRIES_PER_BATCH = 1_000;
@@ -42,7 +42,7 @@ export async function writeHistory(options: HistoryOptions): Promise<void> {
       durableStorage(directory).open({ nodeId: nodeId(id) }),
     ),
   );
-  const replica = new Replica({ encode: encodeValue, decode: decodeValue }, { project: localProject });
+  const replica = new FullReplica({ encode: encodeValue, decode: decodeValue }, { project: localProject });
   replica.register('users', new KeyValue());
   const group = new GroupState(new MemberDirectory(), replica);
   await Promise.all(logs.map((log) => bootstrapLog(log, members, { clusterId: 'bench' })));

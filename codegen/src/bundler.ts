@@ -15,7 +15,7 @@ const loadEsbuild = () =>
 export const getBundlerVersion = (): string => loadEsbuild().version;
 
 /** The import of a layer in Decoraft's own machines. */
-export const LAYER = /^(?:\.\.\/)+([\w-]+\/index\.js)$/;
+export const LAYER = /^(?:\.\.\/)+(?:toolkit\/)?([\w-]+\/index\.js)$/;
 /** A machine may import generated files, but its release must not contain the earlier ones. */
 export const RELEASE = /\.release(?:\.[cm]?[jt]s)?$/;
 const RELEASES = ['', '.js', '.mjs', '.cjs', '.ts', '.mts', '.cts'].map(

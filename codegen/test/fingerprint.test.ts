@@ -91,14 +91,14 @@ test('a compiler option changes only the fingerprints of code that depends on it
 });
 
 test('the code of a run includes the constructor of its workflow', () => {
-  const source = `import { Workflow, workflow } from 'decoraft';
+  const source = `import { Workflow, workflow } from 'decoraft/workflows';
     export class M extends Workflow { constructor(private fee = FEE) { super() } @workflow *run() { return this.fee } }`;
   const [before, after] = readFingerprints(['1', '2'].map((fee) => source.replace('FEE', fee)));
   expect(findChangedParts(before, after)).toContain('command start');
 });
 
 test('the code of a run includes all fields, but neither queries nor the receivers of its steps', () => {
-  const source = `import { Workflow, workflow } from 'decoraft';
+  const source = `import { Workflow, workflow } from 'decoraft/workflows';
     interface MachineSteps { call(type: unknown): void }
     class Other { read() { return 'theirs' } }
     export class M extends Workflow {

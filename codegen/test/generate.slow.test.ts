@@ -245,9 +245,9 @@ export declare const qry: (target: object, member: string, descriptor: PropertyD
       ...files,
       'node_modules/decoraft/package.json': JSON.stringify({
         name: 'decoraft',
-        types: './dist/state-machine/index.d.ts',
+        types: './dist/toolkit/state-machine/index.d.ts',
       }),
-      'node_modules/decoraft/dist/state-machine/index.d.ts': declarations,
+      'node_modules/decoraft/dist/toolkit/state-machine/index.d.ts': declarations,
     });
     expect(run(workspace)).toMatchObject({ problems: [], classes: [{ name: 'A' }] });
   });

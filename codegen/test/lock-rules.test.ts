@@ -6,7 +6,7 @@ import { lockText } from '../src/lock/lock-text.js';
 import { type Row, ROWS } from './lock-rows.js';
 import { release, Workspace } from './workspace.js';
 
-const IMPORTS = `import { cmd, event, field, qry, rpc, RpcService, signal, StateMachine, sub, Workflow, workflow } from 'decoraft';\n`;
+const IMPORTS = `import { cmd, event, field, qry, rpc, RpcService, StateMachine, sub } from 'decoraft'; import { signal, Workflow, workflow } from 'decoraft/workflows';\n`;
 
 const DECORAFT = readFileSync(new URL('fixtures/modules/decoraft.d.ts', import.meta.url), 'utf8');
 
@@ -18,7 +18,11 @@ function getSource(text: string, at: number): string {
 }
 
 function getChanges(rows: readonly Row[]): readonly (readonly Change[])[] {
-  const workspace = new Workspace({ 'package.json': '{}', 'node_modules/decoraft/index.d.ts': DECORAFT });
+  const workspace = new Workspace({
+    'package.json': '{}',
+    'node_modules/decoraft/index.d.ts': DECORAFT,
+    'node_modules/decoraft/workflows.d.ts': "export * from './index.js';",
+  });
   const options = { cwd: workspace.root, lockPath: workspace.path('decoraft.lock.json') };
   const write = (side: 'before' | 'after'): void => {
     for (const [at, row] of rows.entries()) workspace.write(`r${at}.machine.ts`, getSource(row[side], at));

@@ -5,7 +5,7 @@ import { generateOpenApi, type GenerateResult, writeFiles } from '../src/index.j
 import { getText, run, Workspace } from './workspace.js';
 
 const IMPORTS =
-  "import { cmd, ref, rpc, RpcService, StateMachine, type Steps, Workflow, workflow } from 'decoraft';\n";
+  "import { cmd, ref, rpc, RpcService, StateMachine } from 'decoraft'; import { type Steps, Workflow, workflow } from 'decoraft/workflows';\n";
 
 const machine = (name: string, members: string): string =>
   `export class ${name} extends StateMachine { ${members}; @cmd touch(): void {} }\n`;

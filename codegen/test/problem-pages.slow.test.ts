@@ -65,23 +65,21 @@ describe('docs/reference/problems', () => {
   });
 });
 
-const IMPORTS = `import {
-  cmd, event, field, index, qry, ref, rpc, RpcService, type SessionId, StateMachine, sub, type TimerId,
-  type Secret, table, type Unchecked, signal, type Steps, Workflow, workflow,
-} from 'decoraft';
+const IMPORTS = `import { cmd, event, field, index, qry, ref, rpc, RpcService, type SessionId, StateMachine, sub, type TimerId, type Secret, table, type Unchecked } from 'decoraft'; import { signal, type Steps, Workflow, workflow } from 'decoraft/workflows';
 `;
 
 const DECORAFT = readFileSync(new URL('fixtures/modules/decoraft.d.ts', import.meta.url), 'utf8');
 const SECRET = readFileSync(
-  new URL('../../packages/decoraft/dist/base/secret.d.ts', import.meta.url),
+  new URL('../../packages/decoraft/dist/toolkit/base/secret.d.ts', import.meta.url),
   'utf8',
 );
 
 /** Runs all examples at once, each in its own directory. Returns the reported codes by entry. */
 function getProblems(getExample: (entry: Entry) => Example): ReadonlyMap<string, readonly string[]> {
   const workspace = new Workspace({
-    'node_modules/decoraft/index.d.ts': `${DECORAFT}export { Secret } from './dist/base/secret.js';`,
-    'node_modules/decoraft/dist/base/secret.d.ts': SECRET,
+    'node_modules/decoraft/index.d.ts': `${DECORAFT}export { Secret } from './dist/toolkit/base/secret.js';`,
+    'node_modules/decoraft/workflows.d.ts': "export * from './index.js';",
+    'node_modules/decoraft/dist/toolkit/base/secret.d.ts': SECRET,
   });
   const generate = (getText: (entry: Entry) => string | undefined) => {
     for (const entry of entries) {

@@ -55,9 +55,10 @@ function generate(bodies: readonly string[], otherClasses = '') {
       new URL('fixtures/modules/decoraft.d.ts', import.meta.url),
       'utf8',
     ),
+    'node_modules/decoraft/workflows.d.ts': "export * from './index.js';",
     'flows.machine.ts': `${classes.join('\n')}
-      import { cmd, event, field, qry, signal, StateMachine, sub, table } from 'decoraft';
-      import { type Steps, Workflow, workflow } from 'decoraft';
+      import { cmd, event, field, qry, StateMachine, sub, table } from 'decoraft';
+      import { signal, type Steps, Workflow, workflow } from 'decoraft/workflows';
       ${otherClasses}
       function* help(): Steps<void> {}
       export class Shop extends StateMachine { @cmd buy(): void {} @qry count(): number { return 1; } }`,

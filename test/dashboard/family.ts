@@ -1,5 +1,5 @@
 /** Two releases of a workflow with children. The first has a bug in place of the instruction `crash`. */
-import type { Steps } from 'decoraft';
+import type { Steps } from 'decoraft/workflows';
 import { defineRelease } from '../support/releases.js';
 import { Hall, Script } from '../state-machine/workflows/generated/operations.js';
 import type { Instruction } from '../state-machine/workflows/shop.machine.js';

@@ -1,7 +1,8 @@
 import type { PageRecord } from 'decoraft/internal/dashboard';
+import { Workflows } from 'decoraft/internal/features/workflows';
 import { entities } from 'decoraft/server';
 import { expect, it, vi } from 'vitest';
-import { WorkflowDashboard } from '../../packages/decoraft/dist/dashboard/workflows/workflow-dashboard.js';
+import { WorkflowDashboard } from '../../packages/decoraft/dist/features/workflows/dashboard/workflow-dashboard.js';
 import { collect } from '../state-machine/split/support.js';
 import { Gateway, Hall, Script } from '../state-machine/workflows/generated/operations.js';
 import { ScriptClient } from '../state-machine/workflows/generated/script.client.js';
@@ -96,7 +97,7 @@ it('a paused run is a problem with its line of source, until an operator aborts 
   await world.pass(5_000);
   expect(await problems()).toEqual(['bad 1: Paused on release 1: the workflow has thrown a TypeError']);
   expect((await metrics())['decoraft_workflow_paused_runs{group="main",machine="scripts"}']).toBe(1);
-  const replays = vi.spyOn(world.node('a').replica.workflows, 'diagnose');
+  const replays = vi.spyOn(world.node('a').replica.get(Workflows), 'diagnose');
   expect(getFacts(await page('scripts', ['runs', '1']))['Source']).toMatch(
     /^TypeError: .*'length'.*\nat .*readReceipt .*family.ts:\d+/,
   );
@@ -153,7 +154,7 @@ it('counts up to 1,000 stuck runs, and reads only those that it shows', { tags: 
     replica,
     [...replica.machines.registered()].find(({ name }) => name === 'scripts')!,
   );
-  const reads = vi.spyOn(replica.workflows, 'findJournal');
+  const reads = vi.spyOn(replica.get(Workflows), 'findJournal');
   expect(await collect(dashboard.survey({}, 1e15))).toHaveLength(1_000);
   const page = await dashboard.page(
     {},

@@ -1,4 +1,4 @@
-import type { Workflow } from 'decoraft';
+import type { Workflow } from 'decoraft/workflows';
 import { createSecret, createToken, entities } from 'decoraft/server';
 import { testMachine } from 'decoraft/testing';
 import { spawn } from 'node:child_process';

@@ -3,6 +3,7 @@ import { ClusterAdmin, createSecret, startNode } from 'decoraft/server';
 import { testMachine } from 'decoraft/testing';
 import crypto from 'node:crypto';
 import { syncBuiltinESMExports } from 'node:module';
+import { Eraser } from 'decoraft/features/erasure';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { createApi } from '../../examples/realworld/src/api/index.js';
 import { createAppClient } from '../../examples/realworld/src/generated/client.js';
@@ -283,7 +284,7 @@ describe('the API', { tags: 'slow' }, () => {
     onTestFinished(() => cluster.close());
     const { items } = await createAppClient(cluster).users.byUsername({ prefix: 'leaver', limit: 1 });
     const admin = new ClusterAdmin({ addresses: [address], secret });
-    await admin.erase({ principal: items[0]!.entity }).finally(() => admin.close());
+    await new Eraser(admin, { principal: items[0]!.entity }).erase().finally(() => admin.close());
 
     expect(await leaver('GET /user')).toMatchObject({ status: 401 });
     expect(await send(`GET ${erased}`)).toMatchObject({ status: 404 });

@@ -11,14 +11,15 @@ import {
   toKeyedArguments,
 } from 'decoraft/internal/protocol';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
-import { Replica } from 'decoraft/internal/state-machine';
+import type { Replica } from 'decoraft/internal/state-machine';
 import { expect, it } from 'vitest';
+import { FullReplica } from '../support/replicas.js';
 import { Shop } from './generated/operations.js';
 
 const MINUTE_MS = 60_000;
 
 function createReplica(): Replica {
-  const replica = new Replica({ encode: encodeValue, decode: decodeValue });
+  const replica = new FullReplica({ encode: encodeValue, decode: decodeValue });
   replica.register('shop', new Shop());
   return replica;
 }

@@ -2,6 +2,7 @@
 import { authMachines, createLoginToken, Logouts } from '@decoraft/better-auth/server';
 import { createAuthMiddleware } from 'better-auth/api';
 import { connect } from 'decoraft/client';
+import { Eraser } from 'decoraft/features/erasure';
 import { ClusterAdmin, createSecret, createToken, entities, startNode } from 'decoraft/server';
 import { afterAll, expect, it, onTestFinished } from 'vitest';
 import { createAppClient } from '../../packages/better-auth/src/generated/client.js';
@@ -231,16 +232,16 @@ it('erases the records of a user, ends her access, and frees her address', async
   onTestFinished(() => admin.close());
   const listModels = async () => {
     const keys: string[] = [];
-    for await (const item of admin.exportData({ principal: id }))
+    for await (const item of new Eraser(admin, { principal: id }).export())
       if (item.kind === 'entity') keys.push(item.key);
     return keys.map((key) => key.split('/')[0]);
   };
   expect(await listModels()).toEqual(['account', 'member', 'session', 'user']);
   let exported = '';
-  for await (const item of admin.exportData({ principal: id })) exported += JSON.stringify(item);
+  for await (const item of new Eraser(admin, { principal: id }).export()) exported += JSON.stringify(item);
   for (const field of ['password', 'token']) expect(exported).toContain(`"${field}":"[secret]"`);
 
-  expect((await admin.erase({ principal: id })).failedCleanups).toEqual([]);
+  expect((await new Eraser(admin, { principal: id }).erase()).failedCleanups).toEqual([]);
   expect(await listModels()).toEqual([]);
   await expect.poll(() => page.connection.status, { timeout: 10_000 }).not.toBe('connected');
   await expectLockedOut(page);

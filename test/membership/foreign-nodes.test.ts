@@ -7,7 +7,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import {
   encodeSnapshotOffer,
   encodeSnapshotRequest,
-} from '../../packages/decoraft/src/host/snapshots/snapshot-messages.js';
+} from '../../packages/decoraft/src/toolkit/host/snapshots/snapshot-messages.js';
 import { VirtualCluster } from '../support/virtual-cluster.js';
 
 const SERVICE = serviceId(groupServiceName('main'));

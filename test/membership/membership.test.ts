@@ -1,5 +1,6 @@
 import { type Cluster, connect } from 'decoraft/client';
-import { DEFAULT_SETTINGS, forceNewCluster, planForcedCluster } from 'decoraft/internal/server';
+import { DEFAULT_SETTINGS } from 'decoraft/internal/host';
+import { forceNewCluster, planForcedCluster } from 'decoraft/internal/node';
 import { afterEach, describe, expect, it } from 'vitest';
 import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';
 import { VirtualCluster } from '../support/virtual-cluster.js';

@@ -1,7 +1,7 @@
 /** Nodes with equal options, on hosts that a list or a DNS name provides. */
 import { seededRandom } from 'decoraft/internal/base';
-import { forceNewCluster, planForcedCluster } from 'decoraft/internal/server';
-import { memoryStorage, type NodeDescription, type RaftService } from 'decoraft/parts';
+import { forceNewCluster, type NodeDescription, planForcedCluster } from 'decoraft/internal/node';
+import { memoryStorage, type RaftService } from 'decoraft/parts';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';
 import { seeds } from '../support/seeds.js';

@@ -1,7 +1,7 @@
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { connect } from 'decoraft/client';
-import { forceNewCluster, planForcedCluster } from 'decoraft/internal/server';
+import { forceNewCluster, planForcedCluster } from 'decoraft/internal/node';
 import { durableStorage } from 'decoraft/parts';
 import { afterEach, describe, expect, it } from 'vitest';
 import { KeyValueClient } from '../../examples/key-value/src/generated/key-value.client.js';

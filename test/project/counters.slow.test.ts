@@ -98,7 +98,7 @@ export class Board extends StateMachine {
   @cmd store(value: number): void { this.last = value; }
   ${COMMANDS.join('\n')}
 }`,
-  'src/order.machine.ts': `import { type Steps, workflow, Workflow } from 'decoraft';
+  'src/order.machine.ts': `import { type Steps, workflow, Workflow } from 'decoraft/workflows';
 import { draw } from 'pool';
 import { next } from 'serials';
 export class Order extends Workflow {

@@ -29,7 +29,7 @@ export class Purse extends StateMachine {
   @cmd sell(at: number): void { fail(at); }
   @qry check(at: number): boolean { fail(at); return true; }
 }`,
-  'src/sale.machine.ts': `import { type Steps, Workflow, workflow } from 'decoraft';
+  'src/sale.machine.ts': `import { type Steps, Workflow, workflow } from 'decoraft/workflows';
 import { fail } from './fail.js';
 import { Purse } from './purse.machine.js';
 export class Sale extends Workflow {

@@ -1,10 +1,10 @@
 /** Checks the example of `docs/contributing/modules.md`. */
 import { runPure } from 'decoraft/internal/state-machine';
 import { afterAll, expect, it, vi } from 'vitest';
-import { findRunningLine } from '../../packages/decoraft/src/state-machine/fields/source-lines.js';
-import { openProgram } from '../../packages/decoraft/src/state-machine/modules/load.js';
-import { ModuleApi } from '../../packages/decoraft/src/state-machine/modules/module-api.js';
-import type { Statement } from '../../packages/decoraft/src/state-machine/modules/variables.js';
+import { findRunningLine } from '../../packages/decoraft/src/toolkit/state-machine/fields/source-lines.js';
+import { openProgram } from '../../packages/decoraft/src/toolkit/state-machine/modules/load.js';
+import { ModuleApi } from '../../packages/decoraft/src/toolkit/state-machine/modules/module-api.js';
+import type { Statement } from '../../packages/decoraft/src/toolkit/state-machine/modules/variables.js';
 import { PAGES } from '../support/documentation.js';
 import { Project } from './project.js';
 import { toReleased } from './released-function.js';

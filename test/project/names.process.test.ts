@@ -37,7 +37,7 @@ export class Note extends StateMachine {
   }
   @qry lookAt(name: string, key: string): string { return ref(Note, name as never, key).read(); }
 }`,
-  [REVIEW]: `import { type Steps, Workflow, workflow } from 'decoraft';
+  [REVIEW]: `import { type Steps, Workflow, workflow } from 'decoraft/workflows';
 import { Edits, Note } from '../notes/note.machine.js';
 import type { Stamp } from '../stamp.service.js';
 export class Reading extends Workflow {
@@ -62,7 +62,8 @@ export class Stamp extends RpcService {
 };
 
 const PRELUDE = `import assert from 'node:assert/strict';
-import { ref, Workflow } from 'decoraft';
+import { ref } from 'decoraft';
+import { Workflow } from 'decoraft/workflows';
 import { connect } from 'decoraft/client';
 import { entities, startNode } from 'decoraft/server';
 import { simulate, testMachine } from 'decoraft/testing';

@@ -59,7 +59,7 @@ export class Room extends StateMachine {
   @qry pure(): string[] { return [atLoad, this.created, ...this.rows.index('hour').range({ limit: 1 }).map(({ indexKey }) => String(indexKey))]; }
   @index byHour() { return { key: zone() }; }
 }`,
-  'trip.machine.ts': `import { type Steps, workflow, Workflow } from 'decoraft';
+  'trip.machine.ts': `import { type Steps, workflow, Workflow } from 'decoraft/workflows';
 import { draw, hour } from './library.js';
 export class Trip extends Workflow {
   @workflow *run(): Steps<string[]> {

@@ -33,7 +33,7 @@ export class Meter extends StateMachine {
 label.text = 'feet'; units.factor = 3;`,
 };
 
-const NAP = `import { qry, type Steps, Workflow, workflow } from 'decoraft';
+const NAP = `import { qry } from 'decoraft'; import { type Steps, Workflow, workflow } from 'decoraft/workflows';
 import { units } from 'units';
 export class Nap extends Workflow {
   private factor = 0;

@@ -40,7 +40,7 @@ process.exit();
 it('names both copies of Decoraft wherever they meet', async () => {
   const project = new Project({ 'main.js': PROGRAM, 'own.js': EXPORTS, 'other/index.js': EXPORTS });
   onTestFinished(() => project.remove());
-  for (const part of ['package.json', 'dist/node']) {
+  for (const part of ['package.json', 'dist/bundled']) {
     const path = `node_modules/decoraft/${part}`;
     cpSync(project.path(path), project.path(`other/${path}`), { recursive: true });
   }

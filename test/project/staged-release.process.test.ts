@@ -1,7 +1,7 @@
 /** Deployments with more entities than one round of a build, as a developer and an operator see them. */
 import { pathToFileURL } from 'node:url';
 import { connect } from 'decoraft/client';
-import { openSource } from 'decoraft/internal/replay';
+import { openSource } from 'decoraft/internal/features/replay';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { call } from '../rigs/swarm/feature.js';
 import { freePeers, NodeProcess, until } from '../support/node-process.js';

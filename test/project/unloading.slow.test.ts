@@ -8,7 +8,7 @@ import { VirtualCluster } from '../support/virtual-cluster.js';
 import { buildProgram, createLibrary, deploy } from './deployment.js';
 import { Project } from './project.js';
 
-const MACHINES = `import { cmd, event, index, qry, ref, signal, StateMachine, type Steps, sub, table, Workflow, workflow } from 'decoraft';
+const MACHINES = `import { cmd, event, index, qry, ref, StateMachine, sub, table } from 'decoraft'; import { signal, type Steps, Workflow, workflow } from 'decoraft/workflows';
 import { rate } from 'rules';
 export class Account extends StateMachine {
   private cents = 0;

@@ -1,5 +1,6 @@
 /** The recorded builds. Their fingerprints are the names of the classes, so the generator cannot change them. */
-import { cmd, type Steps } from 'decoraft';
+import { cmd } from 'decoraft';
+import type { Steps } from 'decoraft/workflows';
 import { defineOperations, getDefinition } from 'decoraft/internal/state-machine';
 import { defineMigration, defineRelease } from '../support/releases.js';
 import { Booth, Errand, Journal, Purse, Relay } from './generated/operations.js';

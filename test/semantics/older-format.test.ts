@@ -6,6 +6,7 @@ import { ClusterAdmin, type NodeOptions, startNode } from 'decoraft/server';
 import { cpSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
+import { Eraser } from 'decoraft/features/erasure';
 import { afterEach, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { Counter } from '../../examples/counter/src/generated/operations.js';
 import { Workspace } from '../../packages/cli/test/command.js';
@@ -67,7 +68,7 @@ describe('an older format is refused and left as it is', () => {
     );
     const admin = new ClusterAdmin({ addresses: [node.address] });
     onTestFinished(() => admin.close());
-    await expect(admin.erase({ principal: 'ada' })).rejects.toThrow(REFUSAL);
+    await expect(new Eraser(admin, { principal: 'ada' }).erase()).rejects.toThrow(REFUSAL);
   });
 });
 

@@ -12,6 +12,8 @@ import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
+import { Eraser } from 'decoraft/features/erasure';
+import { PAUSE_SERVICE, PauseServiceClient } from 'decoraft/features/pauses';
 import { beginImport, importData } from '../support/imports.js';
 import { freePeers, until } from '../support/node-process.js';
 import { useBuiltInMachines } from './built-in-machines.js';
@@ -185,9 +187,9 @@ async function usePurses(node: DecoraftNode, cluster: Cluster): Promise<void> {
     'both timers have failed',
     async () => (await admin.listMessages({ state: 'failed' })).count === 2,
   );
-  await admin.pause('purses');
+  await new PauseServiceClient(admin, PAUSE_SERVICE).pause('purses');
   await admin.resolveMessages('retry', { state: 'failed', key: '8' });
-  await admin.resume();
+  await new PauseServiceClient(admin, PAUSE_SERVICE).resume();
   await admin.resolveMessages('discard', { state: 'failed', key: '9' });
   admin.close();
 }
@@ -319,7 +321,7 @@ async function rollBackAndErase(node: DecoraftNode, cluster: Cluster): Promise<v
     token: await createToken({ secret: SECRET, id: 'ivy', roles: ['writer'] }),
   });
   await getPurses(user).get('ivy').add(3);
-  await admin.erase({ principal: 'ivy', includesCreated: true });
+  await new Eraser(admin, { principal: 'ivy', includesCreated: true }).erase();
   await using operator = await signIn(node, { secret: SECRET });
   const address = { machine: 'purses', key: 'ivy' };
   const target = { ...address, origin: { ...address, dumpedMs: Date.now() - DAY_MS } };

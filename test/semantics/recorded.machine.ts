@@ -8,14 +8,11 @@ import {
   RpcService,
   Secret,
   type SessionId,
-  signal,
   StateMachine,
-  type Steps,
   sub,
   table,
-  Workflow,
-  workflow,
 } from 'decoraft';
+import { signal, type Steps, Workflow, workflow } from 'decoraft/workflows';
 
 export class Journal extends StateMachine {
   static override readonly roles = ['writer'];

@@ -1,12 +1,13 @@
 /** The code that the recorder and the test share. */
 import { type Cluster, connect, type ConnectOptions } from 'decoraft/client';
 import { noopLogger } from 'decoraft/internal/base';
-import { openSource, select, toProgram } from 'decoraft/internal/replay';
+import { openSource, select } from 'decoraft/internal/features/replay';
 import { getNewestSemantics, type Replica } from 'decoraft/internal/state-machine';
 import { createToken, type DecoraftNode, entities, type NodeOptions, startNode } from 'decoraft/server';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { toProgram } from 'decoraft/internal/node';
 import { createBuiltInMachines, queryBuiltInMachines } from './built-in-machines.js';
 import { BUILDS, FirstBooth, RecordedRelay } from './builds.js';
 import { BoothClient } from './generated/booth.client.js';

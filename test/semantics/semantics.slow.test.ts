@@ -40,7 +40,9 @@ it.each(SEMANTICS_VERSIONS)('version $version has its recorded constants', (sema
 
 it('no named number outside of the records changes unnoticed', async () => {
   const cwd = fileURLToPath(new URL('../../packages/decoraft/src', import.meta.url));
-  const paths = globSync(['state-machine/**/*.ts', 'protocol/**/*.ts', 'base/data.ts'], { cwd }).toSorted();
+  const toolkit = ['toolkit/{state-machine,protocol}/**/*.ts', 'toolkit/base/data.ts'];
+  const features = 'features/{erasure,export,pauses,repair,split,workflows/engine}/*.ts';
+  const paths = globSync([...toolkit, features], { cwd }).toSorted();
   const lines = paths.flatMap((path) => {
     const constants = readFileSync(join(cwd, path), 'utf8').matchAll(
       /^(?:export )?const ([A-Z][A-Z\d_]*(?:: \w+)? = -?\d.*);/gm,

@@ -1,12 +1,13 @@
+import { Workflows } from 'decoraft/internal/features/workflows';
 import { machineId, SEMANTICS_MACHINE } from 'decoraft/internal/protocol';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
-import { Replica } from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
 import { expect, it } from 'vitest';
 import { createCall, GroupLog } from '../state-machine/split/group-log.js';
 import { listVersions } from '../support/releases.js';
 import { createFlow, defineFlow } from '../state-machine/workflows/flows.js';
 import { Flow, type Gateway } from '../state-machine/workflows/generated/operations.js';
+import { FullReplica } from '../support/replicas.js';
 import { addVersion, CURRENT, NEXT } from './next-version.js';
 
 const FLOWS = machineId('flows');
@@ -31,7 +32,7 @@ it('a child run returns a result that only the semantics of its journal allow', 
     if (length === 0) return yield* this.child(Flow, 'flows', 'child').run(2_000);
     return (yield* this.receive(this.approve)).repeat(length);
   });
-  const replica = new Replica({ encode: encodeValue, decode: decodeValue });
+  const replica = new FullReplica({ encode: encodeValue, decode: decodeValue });
   replica.register('flows', entities(Family));
   const log = new SwitchingLog('main', undefined, replica);
   const session = log.open();
@@ -40,7 +41,7 @@ it('a child run returns a result that only the semantics of its journal allow', 
   log.command(session, createCall('approve', ['child', 'x'], FLOWS));
   expect(replica.semantics.version).toBe(NEXT.version);
   for (const id of ['child', 'parent'])
-    expect(replica.workflows.findJournal(FLOWS, id)?.status).toMatchObject({ state: 'completed' });
+    expect(replica.get(Workflows).findJournal(FLOWS, id)?.status).toMatchObject({ state: 'completed' });
 });
 
 it('a service step has the limit of its journal, and not that of the newest version', async () => {

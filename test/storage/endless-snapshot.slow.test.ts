@@ -1,8 +1,8 @@
 import { decodeValue, type Dialer, encodeValue, splitFrames } from 'decoraft/internal/rpc';
-import { Replica } from 'decoraft/internal/state-machine';
 import { afterEach, beforeEach, expect, it, onTestFinished, vi } from 'vitest';
 import type { Counter } from '../../examples/counter/src/counter.machine.js';
 import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';
+import { FullReplica } from '../support/replicas.js';
 import { VirtualCluster } from '../support/virtual-cluster.js';
 
 let cluster: VirtualCluster;
@@ -14,7 +14,7 @@ let isCut: boolean;
 
 /** Makes the next view of {@link hanging} endless, like that of a state that is too large for its node. */
 function slowDownViews(): void {
-  const { views } = new Replica({ encode: encodeValue, decode: decodeValue });
+  const { views } = new FullReplica({ encode: encodeValue, decode: decodeValue });
   const prototype = Object.getPrototypeOf(views) as typeof views;
   const open = Reflect.get(prototype, 'open');
   const spy = vi.spyOn(prototype, 'open').mockImplementation(function (this: typeof views, machine) {

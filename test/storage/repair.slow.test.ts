@@ -1,7 +1,7 @@
 import { DecoraftError } from 'decoraft/internal/base';
+import type { NodeDescription } from 'decoraft/internal/node';
 import { durableReplicaStore, durableStorage, type OpenOptions } from 'decoraft/internal/storage';
 import { SimulatedDisk } from 'decoraft/internal/storage/simulated';
-import type { NodeDescription } from 'decoraft/parts';
 import { entities } from 'decoraft/server';
 import { afterEach, expect, it } from 'vitest';
 import { Room } from '../state-machine/entities/generated/operations.js';

@@ -1,6 +1,7 @@
 import { afterEventLoopTurn, secureRandom, systemClock } from 'decoraft/internal/base';
+import { assembleNode, type NodeDescription } from 'decoraft/internal/node';
 import { getPlacedDirectory } from 'decoraft/internal/storage';
-import { assembleNode, durableReplicaStore, durableStorage, type NodeDescription } from 'decoraft/parts';
+import { durableReplicaStore, durableStorage } from 'decoraft/parts';
 import { type DecoraftNode, type Logger, stderrLogger } from 'decoraft/server';
 
 export interface TunedNodeOptions extends Omit<NodeDescription, 'onFatal'> {

@@ -10,18 +10,18 @@ import {
 import { type Dialer, memoryNetwork, type RpcLimits } from 'decoraft/internal/rpc';
 import type { StateMachine } from 'decoraft';
 import { type Cluster, connect, type ConnectOptions } from 'decoraft/client';
+import type { HostSettings } from 'decoraft/internal/host';
+import { assembleNode, type NodeDescription } from 'decoraft/internal/node';
+import type { GroupLimits } from 'decoraft/internal/protocol';
+import type { NodePorts } from 'decoraft/internal/server';
 import {
-  assembleNode,
   type JoinOptions,
   memoryReplicaStore,
   memoryStorage,
-  type NodeDescription,
-  type NodePorts,
   RaftService,
   type ReplicaStore,
   type Storage,
 } from 'decoraft/parts';
-import type { GroupLimits, HostSettings } from 'decoraft/internal/server';
 import type { DecoraftNode } from 'decoraft/server';
 import { Counter } from '../../examples/counter/src/counter.machine.js';
 import '../../examples/counter/src/generated/operations.js';

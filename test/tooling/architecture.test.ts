@@ -5,10 +5,12 @@ import { describe, expect, it } from 'vitest';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
 
+type Imports = Readonly<Record<string, readonly string[]>>;
+
 const BELOW_HOST = ['base', 'protocol', 'raft', 'rpc', 'state-machine', 'storage'] as const;
 
-/** Ranks of layers: a layer may import only layers of lower rank. The README shows this table. */
-const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
+/** The layers of `src/toolkit/`, each with those that it may import. The README shows this table. */
+const TOOLKIT: Imports = {
   base: [],
   descriptors: [],
   protocol: ['base'],
@@ -18,81 +20,50 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   sandbox: ['base', 'descriptors'],
   'state-machine': ['base', 'protocol', 'rows'],
   storage: ['base', 'descriptors', 'raft', 'rows'],
-  archive: ['base', 'protocol', 'raft', 'storage'],
   client: ['base', 'protocol', 'rpc'],
-  codegen: ['base', 'protocol'],
   // The releases of Decoraft's own machines, and the file that lists them.
   releases: [],
   generated: ['base', 'protocol', 'state-machine', 'releases'],
   host: ['base', 'protocol', 'raft', 'rpc', 'state-machine'],
   service: ['base', 'protocol', 'rpc', 'state-machine', 'client', 'generated'],
-  membership: ['base', 'protocol', 'rpc', 'state-machine', 'client', 'service', 'generated'],
-  sharding: ['base', 'protocol', 'rpc', 'state-machine', 'client', 'service', 'membership', 'generated'],
-  placement: ['base', 'protocol', 'rpc', 'state-machine', 'client', 'service', 'generated'],
   dashboard: ['base', 'protocol', 'rpc', 'state-machine', 'client', 'host', 'service'],
-  console: ['base', 'protocol', 'rpc', 'state-machine', 'client', 'host', 'service', 'dashboard'],
-  files: ['base', 'storage', 'client', 'service'],
-  http: ['base', 'protocol', 'rpc', 'client', 'service'],
-  project: ['base', 'protocol', 'state-machine', 'service', 'dashboard'],
-  replay: [...BELOW_HOST, 'project', 'sandbox', 'archive', 'host', 'membership', 'placement'],
-  server: [
-    ...BELOW_HOST,
-    'archive',
-    'descriptors',
-    'project',
-    'replay',
-    'sandbox',
-    'client',
-    'console',
-    'http',
-    'dashboard',
-    'host',
-    'service',
-    'membership',
-    'placement',
-    'sharding',
-  ],
-  testing: [
-    ...BELOW_HOST,
-    'project',
-    'client',
-    'http',
-    'host',
-    'service',
-    'membership',
-    'placement',
-    'sharding',
-    'server',
-  ],
-  entries: [
-    'base',
-    'protocol',
-    'state-machine',
-    'client',
-    'service',
-    'dashboard',
-    'files',
-    'membership',
-    'sharding',
-    'server',
-    'testing',
-  ],
-  cli: [
-    'base',
-    'protocol',
-    'rpc',
-    'storage',
-    'state-machine',
-    'client',
-    'codegen',
-    'service',
-    'dashboard',
-    'placement',
-    'replay',
-    'server',
-    'testing',
-    'entries',
-  ],
+  project: ['base', 'protocol', 'state-machine'],
+  server: [...BELOW_HOST, 'project', 'sandbox', 'client', 'dashboard', 'host', 'service'],
+};
+
+/** The folders of `src/features/`, each with the features that it builds on. All may import the toolkit. */
+const FEATURES: Imports = {
+  export: [],
+  files: [],
+  membership: [],
+  pauses: [],
+  workflows: [],
+  monitoring: ['membership'],
+  http: ['monitoring'],
+  sharding: ['membership'],
+  split: ['export', 'pauses'],
+  placement: ['membership', 'split'],
+  backup: ['placement'],
+  console: ['backup', 'pauses', 'placement'],
+  replay: ['backup', 'membership', 'pauses', 'placement', 'split'],
+  dump: ['placement', 'replay', 'split'],
+  erasure: ['backup', 'export', 'placement', 'replay', 'split'],
+  repair: ['backup', 'replay', 'split'],
+};
+
+const TOOLKIT_LAYERS = Object.keys(TOOLKIT);
+const BELOW_NODE = [...TOOLKIT_LAYERS, ...Object.keys(FEATURES)];
+
+const MAY_IMPORT: Imports = {
+  ...TOOLKIT,
+  ...Object.fromEntries(
+    Object.entries(FEATURES).map(([name, others]) => [name, [...TOOLKIT_LAYERS, ...others]]),
+  ),
+  node: BELOW_NODE,
+  testing: [...BELOW_NODE, 'node'],
+  entries: [...BELOW_NODE, 'node', 'testing'],
+  codegen: ['base', 'protocol'],
+  cli: [...BELOW_NODE, 'node', 'testing', 'entries', 'codegen'],
   // These import only the public API, like users.
   'better-auth': ['entries'],
   collections: ['entries'],
@@ -114,14 +85,11 @@ const FURTHER_ENTRIES = new Set([
   'dashboard/server.ts',
   'membership/server/index.ts',
   'rpc/server/index.ts',
-  'server/workflows/service-caller.ts',
   'service/client.ts',
   'service/standard/index.ts',
   'sharding/server.ts',
-  // These features can be deleted without a change to their layer's index.
-  'state-machine/features/erasure/index.ts',
-  'state-machine/features/named/index.ts',
-  'state-machine/features/split/index.ts',
+  'workflows/engine/steps.ts',
+  'workflows/engine/workflow.ts',
   'storage/simulated.ts',
 ]);
 
@@ -153,9 +121,8 @@ const FOLDERS: Readonly<Record<string, readonly string[]>> = {
     'transaction',
     'replica/calls replica/snapshot',
     'replica',
-    'features/access features/keys features/operator features/pauses features/removal features/rollback',
-    'features/checks features/named features/repair features/space features/split features/workflows',
-    'features/erasure',
+    'features/access features/keys features/operator features/removal features/rollback',
+    'features/checks features/space',
   ],
   host: [
     'common',
@@ -169,7 +136,7 @@ const FOLDERS: Readonly<Record<string, readonly string[]>> = {
     'duties',
     'services',
   ],
-  server: ['backup history erasure workflows', 'group', 'placement monitoring admin', 'node'],
+  server: ['history', 'group', 'admin'],
   client: ['connection', 'commands', 'reads', 'events'],
   collections: [
     'releases',
@@ -194,7 +161,7 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   jose: ['rpc'],
   'node:tls': ['rpc'],
   // Hashes of files and uploads, encrypted backups, and the comparison of the monitor token.
-  'node:crypto': ['host', 'rpc', 'storage', 'archive', 'server', 'collections', 'codegen', 'better-auth'],
+  'node:crypto': ['rpc', 'storage', 'backup', 'monitoring', 'collections', 'codegen', 'better-auth'],
   'better-auth': ['better-auth'],
   'better-auth/adapters': ['better-auth'],
   'better-auth/cookies': ['better-auth'],
@@ -202,7 +169,7 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   'better-auth/plugins/organization': ['better-auth'],
   '@better-auth/core': ['better-auth'],
   // Fastify reports the end of a handler there, and a node announces itself to `decoraft dev`.
-  'node:diagnostics_channel': ['collections', 'server', 'cli'],
+  'node:diagnostics_channel': ['collections', 'node', 'cli'],
   'socket.io-adapter': ['collections'],
   // Its timers can be unreferenced, so that neither the Socket.IO adapter nor the logouts keep a process alive.
   'node:timers/promises': ['collections', 'better-auth'],
@@ -232,19 +199,19 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   // CRC-32 of records and of messages between nodes.
   'node:zlib': ['storage', 'host', 'collections'],
   // A server derives its limit for the arguments of users from that of the heap.
-  'node:v8': ['rpc', 'sandbox', 'server', 'codegen'],
-  'node:vm': ['sandbox', 'project', 'server'],
+  'node:v8': ['rpc', 'sandbox', 'server', 'monitoring', 'codegen'],
+  'node:vm': ['sandbox', 'server', 'node'],
   'node:inspector': ['sandbox'],
   'node:worker_threads': ['rpc', 'sandbox', 'storage', 'cli'],
   'node:events': ['storage'],
   'fs-native-extensions': ['storage'],
   'node:dns/promises': ['server'],
-  'node:os': ['cli', 'storage', 'server'],
+  'node:os': ['cli', 'storage', 'server', 'node'],
   // The tools compare paths with those of TypeScript and Vite, and write them into files: always with slashes.
   pathe: ['codegen', 'cli'],
   // These only pass paths to the system, which may be those of network shares.
   'node:path': ['sandbox', 'project', 'storage', 'entries', 'cli/paths.ts', 'collections'],
-  'node:url': ['project', 'storage', 'archive', 'replay', 'codegen', 'cli', 'entries'],
+  'node:url': ['project', 'storage', 'backup', 'replay', 'codegen', 'cli', 'entries'],
   'node:util': ['cli', 'codegen', 'storage'],
   'node:module': ['project', 'codegen', 'storage', 'cli', 'entries'],
   // Runs `git show` to read released lock files, `npx` to fetch the CLI, `flock`, and the trial of a package.
@@ -260,8 +227,13 @@ interface SourceFile {
   readonly imports: readonly string[];
 }
 
-const getDirectory = (layer: string): string =>
-  join(root, layer in PACKAGES ? `${PACKAGES[layer]}/src` : `packages/decoraft/src/${layer}`);
+const SOURCES = join(root, 'packages/decoraft/src');
+
+function getDirectory(layer: string): string {
+  if (layer in PACKAGES) return join(root, `${PACKAGES[layer]}/src`);
+  if (layer in TOOLKIT) return join(SOURCES, 'toolkit', layer);
+  return layer in FEATURES ? join(SOURCES, 'features', layer) : join(SOURCES, layer);
+}
 
 function listSources(layer: string): readonly SourceFile[] {
   return readdirSync(getDirectory(layer), { recursive: true, encoding: 'utf8' })
@@ -298,7 +270,7 @@ function resolveSource(from: string, specifier: string): string | undefined {
 function findLayer(from: string, specifier: string): string | undefined {
   const path = resolveSource(from, specifier);
   if (path) return layers.find((layer) => path.startsWith(getDirectory(layer) + sep));
-  const name = /^(?:decoraft\/internal\/|@decoraft\/)([^/]+)/.exec(specifier)?.[1];
+  const name = /^(?:decoraft\/internal\/(?:features\/)?|@decoraft\/)([^/]+)/.exec(specifier)?.[1];
   return name ?? (getPackage(specifier) === 'decoraft' ? 'entries' : undefined);
 }
 
@@ -321,7 +293,9 @@ function problemsIn(check: (source: SourceFile, specifier: string) => string | u
 
 describe('the layers', () => {
   it('are all listed in the table', () => {
-    const folders = readdirSync(join(root, 'packages/decoraft/src'));
+    const folders = readdirSync(SOURCES).flatMap((name) =>
+      name === 'toolkit' || name === 'features' ? readdirSync(join(SOURCES, name)) : name,
+    );
     const packages = readdirSync(join(root, 'packages')).filter((name) => name !== 'decoraft');
     expect([...folders, ...packages, 'codegen'].toSorted()).toEqual(layers.toSorted());
   });
@@ -335,6 +309,28 @@ describe('the layers', () => {
     expect(problems).toEqual([]);
   });
 
+  it('form no cycle, and the toolkit imports no feature', () => {
+    const upward = layers.filter((name, rank) =>
+      MAY_IMPORT[name]?.some((other) => !layers.slice(0, rank).includes(other)),
+    );
+    expect(upward).toEqual([]);
+  });
+
+  it.each(Object.entries(FEATURES))(
+    'the chapter of %s names the features that it imports',
+    (name, others) => {
+      const own = sources.filter(({ layer }) => layer === name);
+      const imported = own.flatMap(({ imports, path }) =>
+        imports.map((specifier) => findLayer(path, specifier)),
+      );
+      expect(others.filter((other) => !imported.includes(other))).toEqual([]);
+      const [sentence = ''] =
+        /Builds on [^.]*/.exec(readFileSync(join(getDirectory(name), 'index.ts'), 'utf8')) ?? [];
+      expect(sentence).not.toBe('');
+      expect(Array.from(sentence.matchAll(/`(\w+)`/g), ([, other]) => other)).toEqual(others);
+    },
+  );
+
   it('import each other only through their entry points', () => {
     const problems = problemsIn(({ layer, path }, specifier) => {
       const [target, file] = [findLayer(path, specifier), resolveSource(path, specifier)];
@@ -342,6 +338,8 @@ describe('the layers', () => {
       if (layer in PACKAGES) return `leaves its package with ${specifier}`;
       // The generator imports a type from the file that declares it.
       if (basename(dirname(path)) === 'generated') return undefined;
+      // The replicated part of a feature works with the internals of a replica.
+      if (layer in FEATURES && target === 'state-machine') return undefined;
       const name = getLocalPath(target, file);
       const isEntry = name === 'index.ts' || FURTHER_ENTRIES.has(`${target}/${name}`);
       return isEntry ? undefined : `reaches into ${specifier}`;
@@ -390,10 +388,10 @@ describe.each(Object.entries(FOLDERS))('the folders of %s', (name, ranks) => {
   });
 });
 
-describe('the interface Feature', () => {
+describe('the interface ReplicaFeature', () => {
   it('has only optional members', () => {
     const seams = readFileSync(join(getDirectory('state-machine'), 'replica/registry/seams.ts'), 'utf8');
-    const [body = ''] = /^export interface Feature \{$.*?^\}$/ms.exec(seams) ?? [];
+    const [body = ''] = /^export interface ReplicaFeature \{$.*?^\}$/ms.exec(seams) ?? [];
     const members = Array.from(body.matchAll(/^ {2}(?:readonly )?(\w+\??)/gm), ([, name = '']) => name);
     expect(members).toContain('entries?');
     expect(members.filter((name) => !name.endsWith('?'))).toEqual([]);

@@ -8,10 +8,10 @@ import { dirname, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { globSync } from 'tinyglobby';
 import { expect, it } from 'vitest';
-import { DecoraftError } from '../../packages/decoraft/src/base/errors.js';
-import { runWatchdog } from '../../packages/decoraft/src/sandbox/watchdog-thread.js';
+import { DecoraftError } from '../../packages/decoraft/src/toolkit/base/errors.js';
+import { runWatchdog } from '../../packages/decoraft/src/toolkit/sandbox/watchdog-thread.js';
 
-const BUILT = fileURLToPath(new URL('../../packages/decoraft/dist/node/', import.meta.url));
+const BUILT = fileURLToPath(new URL('../../packages/decoraft/dist/bundled/', import.meta.url));
 const STATIC_IMPORT = /^import (?:.* from )?"(\..*)";$/gm;
 const DYNAMIC_IMPORT = /\bimport\("(\.[^"]*)"\)/g;
 
@@ -40,12 +40,15 @@ it('the chunks import neither single modules nor files that are not shipped', ()
   const imported = [STATIC_IMPORT, DYNAMIC_IMPORT].flatMap((pattern) =>
     files.flatMap((file) => listImports(file, pattern)),
   );
-  expect(imported.filter((path) => !files.includes(path))).toEqual([join(BUILT, '../console/bundle.js')]);
+  expect(imported.filter((path) => !files.includes(path))).toEqual([
+    join(BUILT, '../features/console/bundle.js'),
+  ]);
 });
 
 it('a node loads few files, and a client loads no server code', () => {
   const server = listLoaded('entries/server.js');
-  expect(server.length).toBeLessThan(12);
+  // Each feature has a chunk, so that a node that is assembled by hand loads only its own.
+  expect(server.length).toBeLessThanOrEqual(20);
   expect(server).toContain(join(BUILT, 'chunks/server.js'));
   expect(server).not.toContain(join(BUILT, 'chunks/testing.js'));
   expect(listLoaded('entries/client.js').filter((path) => /(?:machines|server)\.js$/.test(path))).toEqual([]);

@@ -20,7 +20,7 @@ const FILES = [
 const IGNORED = [
   '**/{releases,node_modules}/**',
   // The labels of its keys look like commands.
-  'packages/decoraft/src/archive/{FORMAT.md,envelope.ts}',
+  'packages/decoraft/src/features/backup/archive/{FORMAT.md,envelope.ts}',
 ];
 
 /** `decoraft` or its script at the start of a command line, and the rest of that command. */

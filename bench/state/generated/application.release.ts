@@ -2,11 +2,12 @@
 /* eslint-disable */ /* eslint no-warning-comments: [1, { terms: [eslint] }] */
 import * as external0 from 'decoraft';
 import * as external1 from 'decoraft/generated/server';
+import * as external2 from 'decoraft/workflows';
 import { Application } from 'decoraft/generated/server';
-import { read as release5_aaa601946b4a } from '../releases/0005-aaa601946b4a.release.js';
+import { read as release6_aaa601946b4a } from '../releases/0006-aaa601946b4a.release.js';
 import { read as part_18876de5a598 } from '../releases/parts/booking-class.18876de5a598.release.js';
 import { read as part_897a745c5677 } from '../releases/parts/bulk-class.897a745c5677.release.js';
-import { read as part_540c7f1a7ed0 } from '../releases/parts/checkout-machine-ts.540c7f1a7ed0.release.js';
+import { read as part_2fdee6287ece } from '../releases/parts/checkout-machine-ts.2fdee6287ece.release.js';
 import { read as part_af17128f0629 } from '../releases/parts/customers-class.af17128f0629.release.js';
 import { read as part_23a183f3f211 } from '../releases/parts/journal-class.23a183f3f211.release.js';
 import { read as part_4b196091b6fd } from '../releases/parts/note-class.4b196091b6fd.release.js';
@@ -19,13 +20,14 @@ import { read as part_34109dcc103f } from '../releases/parts/venue-class.34109dc
 export const application: Application = new Application({
   name: 'decoraft-state',
   id: 'aaa601946b4a',
-  number: 5,
+  number: 6,
   externals: {
     'decoraft': external0,
     'decoraft/generated/server': external1,
+    'decoraft/workflows': external2,
   },
   manifests: [
-    release5_aaa601946b4a,
+    release6_aaa601946b4a,
   ],
   parts: {
     '18876de5a598': part_18876de5a598,
@@ -37,7 +39,7 @@ export const application: Application = new Application({
     '6d6084eb848a': part_6d6084eb848a,
     '22bfe95118f6': part_22bfe95118f6,
     '34109dcc103f': part_34109dcc103f,
-    '540c7f1a7ed0': part_540c7f1a7ed0,
+    '2fdee6287ece': part_2fdee6287ece,
     '8aad4072edec': part_8aad4072edec,
   },
 });

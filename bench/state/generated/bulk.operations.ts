@@ -25,7 +25,7 @@ export const Bulk: typeof Source = defineOperations(Source, TABLE, {
     },
   }),
   sources: {
-    '../checkout.machine.ts': '1d01a184',
+    '../checkout.machine.ts': '72809f6d',
   },
 });
 export type Bulk = Source;

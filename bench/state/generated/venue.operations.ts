@@ -22,7 +22,7 @@ export const Venue: typeof Source = defineOperations(Source, TABLE, {
     },
   }),
   sources: {
-    '../checkout.machine.ts': '1d01a184',
+    '../checkout.machine.ts': '72809f6d',
   },
 });
 export type Venue = Source;

@@ -11,7 +11,7 @@ import {
 } from 'ts-morph';
 import type { RuntimeModel } from '../model.js';
 import type { BaseName } from './class-chain.js';
-import { withoutAliases } from './types/type-names.js';
+import { CLASS_ENTRIES, withoutAliases } from './types/type-names.js';
 
 const PACKAGE = 'decoraft';
 const PUBLIC_MODULES: RuntimeModel = {
@@ -21,7 +21,12 @@ const PUBLIC_MODULES: RuntimeModel = {
 };
 
 /** The layers that declare the base classes, the decorators, `event` and `Unchecked`. */
-const DECLARING_LAYERS = ['state-machine', 'service', 'protocol'];
+const DECLARING_LAYERS = [
+  'toolkit/state-machine',
+  'toolkit/service',
+  'toolkit/protocol',
+  'features/workflows',
+];
 
 /**
  * Recognises imports from Decoraft, under any name and through any module. If the package is not installed,
@@ -82,14 +87,14 @@ export class DecoraftImports {
       .getImportDeclarations()
       .some(
         (declaration) =>
-          declaration.getModuleSpecifierValue() !== PACKAGE && this.#isFromDecoraft(declaration),
+          !CLASS_ENTRIES.has(declaration.getModuleSpecifierValue()) && this.#isFromDecoraft(declaration),
       );
     if (!importsLayer) return PUBLIC_MODULES;
     const root = this.#findPackageRoot(file.getDirectoryPath());
     return {
-      machine: `${root}/src/state-machine/index.ts`,
-      service: `${root}/src/service/index.ts`,
-      client: `${root}/src/client/index.ts`,
+      machine: `${root}/src/toolkit/state-machine/index.ts`,
+      service: `${root}/src/toolkit/service/index.ts`,
+      client: `${root}/src/toolkit/client/index.ts`,
     };
   }
 
@@ -128,7 +133,7 @@ export class DecoraftImports {
 
   #isFromDecoraft(declaration: ImportDeclaration | ExportDeclaration): boolean {
     const specifier = declaration.getModuleSpecifierValue();
-    if (specifier === PACKAGE) return true;
+    if (CLASS_ENTRIES.has(specifier ?? '')) return true;
     // Built-in classes import the layers themselves.
     if (!specifier?.startsWith('.')) return false;
     const directory = declaration.getSourceFile().getDirectoryPath();

@@ -1,4 +1,5 @@
-import { qry, signal, type Steps, Workflow, workflow } from 'decoraft';
+import { qry } from 'decoraft';
+import { signal, type Steps, Workflow, workflow } from 'decoraft/workflows';
 import type { Tools } from './tools.service.js';
 
 const HOUR_MS = 3_600_000;

@@ -1,4 +1,5 @@
-import { type Secret, type Steps, Workflow, workflow } from 'decoraft';
+import type { Secret } from 'decoraft';
+import { type Steps, Workflow, workflow } from 'decoraft/workflows';
 import { Order } from './order.machine.js';
 import type { Payments } from './payments.service.js';
 import { Show } from './show.machine.js';

@@ -1,10 +1,10 @@
 import { InvalidArgumentError } from 'commander';
 import type { ClientCredentials } from 'decoraft/client';
-import { getPin } from 'decoraft/internal/server';
 import { createSecret, createToken } from 'decoraft/server';
 import { readFileSync, statSync } from 'node:fs';
 import { join } from 'pathe';
 import { parseEnv } from 'node:util';
+import { getPin } from 'decoraft/internal/rpc/server';
 import { type CliCommand, EXIT, parseText, type Terminal } from './command.js';
 
 const HOUR_MS = 3_600_000;

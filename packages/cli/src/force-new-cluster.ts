@@ -1,14 +1,10 @@
 import { getErrorMessage, stableHash } from 'decoraft/internal/base';
-import { findMisfit, openSource } from 'decoraft/internal/replay';
+import { findMisfit, openSource } from 'decoraft/internal/features/replay';
 import { assertKnownFormat, getGroupDirectory, listStoredGroups } from 'decoraft/internal/storage';
-import {
-  type ForcedClusterPlan,
-  forceNewCluster,
-  planForcedCluster,
-  type Survivor,
-} from 'decoraft/internal/server';
 import { durableStorage } from 'decoraft/parts';
 import { existsSync } from 'node:fs';
+import type { ForcedClusterPlan } from 'decoraft/internal/host';
+import { forceNewCluster, planForcedCluster, type Survivor } from 'decoraft/internal/node';
 import { join } from 'pathe';
 import { type CliCommand, EXIT, type ExitCode, parseAddress, parseText, type Terminal } from './command.js';
 import { resolveArgument } from './paths.js';

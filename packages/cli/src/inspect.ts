@@ -1,7 +1,7 @@
 import { unreachable } from 'decoraft/internal/base';
+import { inspectNode, type NodeInspection } from 'decoraft/internal/node';
 import { DEFAULT_GROUP } from 'decoraft/internal/protocol';
 import { getGroupDirectory, listStoredGroups } from 'decoraft/internal/storage';
-import { inspectNode, type NodeInspection } from 'decoraft/internal/server';
 import { basename } from 'pathe';
 import { alignPairs, ByteProgress, formatBytes, formatCount, formatNumber, formatTable } from './output.js';
 import { type CliCommand, EXIT, type ExitCode, type Terminal } from './command.js';

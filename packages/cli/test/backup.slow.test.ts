@@ -1,8 +1,8 @@
 import type { ReplicatedMapClient } from '@decoraft/collections/client';
 import { connect } from 'decoraft/internal/client';
-import { type DecoraftNode, restoreBackup } from 'decoraft/internal/server';
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { type AddressInfo, createConnection, createServer, type Socket } from 'node:net';
+import { type DecoraftNode, restoreBackup } from 'decoraft/internal/node';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { type Finished, Workspace } from './command.js';
 import {

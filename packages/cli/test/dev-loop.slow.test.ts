@@ -1,6 +1,6 @@
 import { connect } from 'decoraft/internal/client';
 import { stableHash } from 'decoraft/internal/base';
-import { offerDrafts } from 'decoraft/internal/server';
+import { offerDrafts } from 'decoraft/internal/node';
 import type { DecoraftNode } from 'decoraft/server';
 import { createLogger, createServer } from 'vite';
 import { expect, onTestFailed, onTestFinished, test, vi } from 'vitest';
@@ -14,7 +14,7 @@ export class Counter extends StateMachine {
   @cmd add(): number { return (this.count += 1); }
   @qry read(): string { return 'first ' + this.count; }
 }`;
-const FLOW = `import { signal, Workflow, workflow } from 'decoraft';
+const FLOW = `import { signal, Workflow, workflow } from 'decoraft/workflows';
 export class Flow extends Workflow {
   @signal go(): void {}
   @workflow *run() { yield* this.receive(this.go); return 'first'; }

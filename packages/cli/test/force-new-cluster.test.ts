@@ -1,7 +1,7 @@
 import { ReplicatedMap } from '@decoraft/collections';
 import { noopLogger } from 'decoraft/internal/base';
 import { connect } from 'decoraft/internal/client';
-import { type DecoraftNode, startNode } from 'decoraft/internal/server';
+import { type DecoraftNode, startNode } from 'decoraft/internal/node';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { Workspace } from './command.js';
 import { freePeers, until } from '../../../test/support/node-process.js';

@@ -38,7 +38,7 @@ describe('decoraft generate', () => {
 
   test('--openapi describes a workflow as entities, with the type of its result', async () => {
     const workspace = new Workspace({
-      'src/nap.machine.ts': `import { type Steps, Workflow, workflow } from 'decoraft';
+      'src/nap.machine.ts': `import { type Steps, Workflow, workflow } from 'decoraft/workflows';
         export class Nap extends Workflow {
           @workflow *run(): Steps<void> { yield* this.sleep(1); }
         }`,

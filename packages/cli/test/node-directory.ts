@@ -2,9 +2,10 @@ import { ReplicatedMap } from '@decoraft/collections';
 import { ReplicatedMapClient } from '@decoraft/collections/client';
 import { noopLogger, systemClock, systemRandom } from 'decoraft/internal/base';
 import { type Cluster, connect } from 'decoraft/internal/client';
-import { assembleNode, type DecoraftNode, durableStorage } from 'decoraft/internal/server';
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
+import { assembleNode, type DecoraftNode } from 'decoraft/internal/node';
+import { durableStorage } from 'decoraft/internal/storage';
 import { onTestFinished } from 'vitest';
 import { freePeers } from '../../../test/support/node-process.js';
 

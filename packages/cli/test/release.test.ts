@@ -426,7 +426,7 @@ describe('decoraft release', () => {
 });
 
 test('names the run of a workflow that was edited', { tags: 'long' }, async () => {
-  const source = `import { type Steps, Workflow, workflow } from 'decoraft';
+  const source = `import { type Steps, Workflow, workflow } from 'decoraft/workflows';
   export class Nap extends Workflow { @workflow *run(): Steps<void> { yield* this.sleep(1); } }`;
   const project = new Workspace({ 'nap.machine.ts': source }).install();
   await project.run('release');

@@ -1,5 +1,5 @@
 /**
- * Bundles this folder into one HTML document, and writes it as the module `dist/console/bundle.js`. Runs
+ * Bundles this folder into one HTML document, and writes it as the module `dist/features/console/bundle.js`. Runs
  * after the compiler.
  */
 import { transform } from 'esbuild';
@@ -8,7 +8,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { gzipSync } from 'node:zlib';
 import { build } from 'rolldown';
 
-const TARGET = new URL('../dist/console/bundle.js', import.meta.url);
+const TARGET = new URL('../dist/features/console/bundle.js', import.meta.url);
 
 const read = (path, base = import.meta.url) => readFileSync(new URL(path, base), 'utf8');
 const toSource = (text) => `'sha256-${createHash('sha256').update(text).digest('base64')}'`;

@@ -1,6 +1,6 @@
 import type { ComponentChildren } from 'preact';
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
-import type { CallRecord } from '../src/console/records.js';
+import type { CallRecord } from '../src/features/console/records.js';
 import { type Loaded, settle } from './hooks.js';
 
 interface Parent {
@@ -109,14 +109,14 @@ interface DialogProps extends Parent {
   /** Whether the change cannot be undone. */
   readonly isFinal?: boolean;
   /** A change to confirm. The dialog closes when it succeeds, and shows its error otherwise. */
-  readonly action?: readonly [label: string, run: () => Promise<void>];
+  readonly action?: readonly [label: string, run: () => Promise<unknown>];
 }
 
 export function Dialog({ action, children, isFinal, onClose, title }: DialogProps) {
   const dialog = useRef<HTMLDialogElement>(null);
-  const [state, setState] = useState<Loaded<void> & { isPending?: true }>({});
+  const [state, setState] = useState<Loaded<unknown> & { isPending?: true }>({});
   useLayoutEffect(() => dialog.current?.showModal(), []);
-  const confirm = async (run: () => Promise<void>): Promise<void> => {
+  const confirm = async (run: () => Promise<unknown>): Promise<void> => {
     if (state.isPending) return;
     setState({ isPending: true });
     const result = await settle(run());

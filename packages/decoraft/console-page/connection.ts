@@ -1,9 +1,16 @@
-import { DecoraftError } from '../src/base/index.js';
-import { type Cluster, connect, type Dialer, webSocketDialer } from '../src/client/index.js';
-import { ConsoleServiceClient } from '../src/console/generated/console-service.client.js';
-import { CONSOLE_SERVICE, type GroupRecord, type NodeRecord } from '../src/console/records.js';
-import { DASHBOARD_SERVICE, type DashboardRecord, DashboardsClient } from '../src/dashboard/index.js';
-import { OPERATOR_METADATA } from '../src/protocol/index.js';
+import { DecoraftError } from '../src/toolkit/base/index.js';
+import {
+  type CallOptions,
+  type Cluster,
+  connect,
+  type Dialer,
+  webSocketDialer,
+} from '../src/toolkit/client/index.js';
+import { ConsoleServiceClient } from '../src/features/console/generated/console-service.client.js';
+import { CONSOLE_SERVICE, type GroupRecord, type NodeRecord } from '../src/features/console/records.js';
+import { DASHBOARD_SERVICE, type DashboardRecord, DashboardsClient } from '../src/toolkit/dashboard/index.js';
+import { ADMIN_SERVICE, inGroup, OPERATOR_METADATA } from '../src/toolkit/protocol/index.js';
+import { AdminServiceClient } from '../src/toolkit/server/group/generated/admin-service.client.js';
 import type { Loaded } from './hooks.js';
 
 export interface Connection {
@@ -22,6 +29,16 @@ export interface ViewProps extends Connection {
 
 /** Above the node's own limit, whose error has the reason. */
 export const CHANGE_TIMEOUT_MS = 30_000;
+
+/** Returns the options of an operator's call to a group. The node forwards it to the leader. */
+export const toChangeOptions = (group: string): CallOptions => ({
+  timeoutMs: CHANGE_TIMEOUT_MS,
+  ...inGroup(group),
+});
+
+export function openAdmin(cluster: Cluster, group: string): AdminServiceClient {
+  return new AdminServiceClient(cluster, ADMIN_SERVICE, toChangeOptions(group));
+}
 
 const ADDRESS = new URL('.', location.href).href.replace(/^http/, 'ws');
 

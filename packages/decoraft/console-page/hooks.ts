@@ -1,6 +1,6 @@
 import { useEffect, useState } from 'preact/hooks';
-import { DecoraftError } from '../src/base/index.js';
-import type { LiveQuery, LiveSnapshot } from '../src/client/index.js';
+import { DecoraftError } from '../src/toolkit/base/index.js';
+import type { LiveQuery, LiveSnapshot } from '../src/toolkit/client/index.js';
 
 /** Has neither field while it loads. */
 export interface Loaded<Value> {

@@ -1,6 +1,6 @@
 /** The fragment of the URL names the view: `#log/main`, `#dashboard/main/queues/mail/failed`. */
-import type { DashboardLink, DashboardRecord } from '../src/dashboard/index.js';
-import { DEFAULT_GROUP } from '../src/protocol/index.js';
+import type { DashboardLink, DashboardRecord } from '../src/toolkit/dashboard/index.js';
+import { DEFAULT_GROUP } from '../src/toolkit/protocol/index.js';
 
 export const DASHBOARD_VIEW = 'dashboard';
 

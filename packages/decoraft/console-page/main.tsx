@@ -1,8 +1,8 @@
 /** Connects, signs in, and shows the view that the fragment of the URL names: `#log/main`. */
 import { render } from 'preact';
 import { useLayoutEffect, useState } from 'preact/hooks';
-import { type DashboardRecord, DATA_BROWSER } from '../src/dashboard/index.js';
-import { getRootGroup } from '../src/protocol/index.js';
+import { type DashboardRecord, DATA_BROWSER } from '../src/toolkit/dashboard/index.js';
+import { getRootGroup } from '../src/toolkit/protocol/index.js';
 import { Badge, formatNumber, Placeholder } from './components.js';
 import { type Connection, isRefusal, openConnection } from './connection.js';
 import { settle } from './hooks.js';

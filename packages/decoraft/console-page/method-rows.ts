@@ -1,5 +1,5 @@
 /** Combines the counters of several nodes into the rows of the view Methods. */
-import type { MethodRecord, MethodSample } from '../src/console/records.js';
+import type { MethodRecord, MethodSample } from '../src/features/console/records.js';
 
 const WINDOW_MS = 60_000;
 /** The rate is the mean of this many intervals. */

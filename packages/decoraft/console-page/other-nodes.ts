@@ -1,7 +1,7 @@
 /** Adds the groups that only other nodes host, so that every console covers the whole cluster. */
-import { type GroupRecord, type NodeRecord, RELAYED_READS } from '../src/console/records.js';
-import type { DashboardRecord } from '../src/dashboard/index.js';
-import { decodeValue, encodeValue } from '../src/rpc/index.js';
+import { type GroupRecord, type NodeRecord, RELAYED_READS } from '../src/features/console/records.js';
+import type { DashboardRecord } from '../src/toolkit/dashboard/index.js';
+import { decodeValue, encodeValue } from '../src/toolkit/rpc/index.js';
 import type { Connection } from './connection.js';
 import { settle, usePoll } from './hooks.js';
 import { isUp } from './views/groups.js';

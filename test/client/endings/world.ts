@@ -17,8 +17,9 @@ import {
 } from '@decoraft/collections';
 import type { Cluster, ConnectOptions } from 'decoraft/client';
 import type { Clock } from 'decoraft/internal/base';
+import type { NodeDescription } from 'decoraft/internal/node';
 import { SimulatedDisk } from 'decoraft/internal/storage/simulated';
-import { durableStorage, type NodeDescription } from 'decoraft/parts';
+import { durableStorage } from 'decoraft/parts';
 import { entities, restoreBackup, ShardWeights } from 'decoraft/server';
 import { onTestFinished, vi } from 'vitest';
 import { Workspace } from '../../../packages/cli/test/command.js';

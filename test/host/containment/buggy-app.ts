@@ -31,7 +31,7 @@ export function misbehave(bug: string): boolean {
   return true;
 }`;
 
-const MACHINES = `import { type AccessRule, cmd, event, index, qry, StateMachine, sub, table, Workflow, workflow } from 'decoraft';
+const MACHINES = `import { type AccessRule, cmd, event, index, qry, StateMachine, sub, table } from 'decoraft'; import { Workflow, workflow } from 'decoraft/workflows';
 import { misbehave } from './misbehave.js';
 
 const schema = {

@@ -31,7 +31,7 @@ export class Money { constructor(amount: number); amount: number; round(): numbe
 export const ROUNDED: { '~standard': { version: 1; vendor: string; validate(value: unknown): { value: number } } };`,
   );
 
-const MACHINES = `import { cmd, event, qry, StateMachine, type Steps, sub, Workflow, workflow } from 'decoraft';
+const MACHINES = `import { cmd, event, qry, StateMachine, sub } from 'decoraft'; import { type Steps, Workflow, workflow } from 'decoraft/workflows';
 import { calculate, describe, Money, ROUNDED } from 'money';
 // decoraft-keep-loaded: it restores its scale
 import * as kept from 'kept-money';

@@ -3,7 +3,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { callGuard } from 'decoraft/internal/base';
 import { toIndex } from 'decoraft/internal/raft';
-import { Replay } from 'decoraft/internal/replay';
+import { Replay } from 'decoraft/internal/features/replay';
+import { FEATURE_STATES } from 'decoraft/internal/node';
 import { entities } from 'decoraft/server';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { Counter } from '../../../examples/counter/src/counter.machine.js';
@@ -254,6 +255,7 @@ describe('between a call and its verdict', () => {
     const start = { index: 0, timeMs: 0 };
     const notes = new Notes();
     const replay = await Replay.open({
+      features: FEATURE_STATES,
       scratchDirectory,
       machines: { notes, counter: new Counter() },
       chain: {

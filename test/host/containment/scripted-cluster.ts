@@ -1,14 +1,9 @@
 import { cmd, qry, StateMachine } from 'decoraft';
 import type { Cluster } from 'decoraft/client';
 import { type CallRecord, DecoraftError, type Sandbox } from 'decoraft/internal/base';
-import {
-  type CallDecision,
-  GROUP_METHOD,
-  groupServiceName,
-  type UndecidedCall,
-} from 'decoraft/internal/protocol';
-import { encodeValue, methodId, openChannel, serviceId } from 'decoraft/internal/rpc';
-import type { HostSettings } from 'decoraft/internal/server';
+import type { HostSettings } from 'decoraft/internal/host';
+import { ADMIN_SERVICE, type CallDecision, type UndecidedCall } from 'decoraft/internal/protocol';
+import { AdminServiceClient } from 'decoraft/internal/server';
 import { defineOperations } from 'decoraft/internal/state-machine';
 import { expect, onTestFinished } from 'vitest';
 import { FaultyLinks } from '../../support/faulty-links.js';
@@ -157,14 +152,8 @@ export class ScriptedCluster {
   async decide(action: CallDecision['action']): Promise<void> {
     const { cluster } = this;
     const { leader, position } = await this.untilStuck();
-    const ports = { transport: cluster.network, clock: cluster.clock };
-    const channel = await cluster.during(openChannel(cluster.address(leader), ports));
-    const request = encodeValue({ action, index: position.index });
-    const service = serviceId(groupServiceName('main'));
-    await cluster.during(
-      channel.call(service, methodId(GROUP_METHOD.decideCall), request, { timeoutMs: 1_000 }),
-    );
-    channel.close();
+    const admin = new AdminServiceClient(cluster.node(leader).groupStatus.leaders, ADMIN_SERVICE);
+    await cluster.during(admin.decideCall(action, position.index));
   }
 
   /** Checks that the group takes a further command, and that all nodes then have one state, with these notes. */

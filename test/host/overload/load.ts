@@ -5,7 +5,7 @@ import { promisify } from 'node:util';
 import type { RpcLimits } from 'decoraft/internal/rpc';
 import { connect } from 'decoraft/client';
 import type { InFlightLimits } from 'decoraft/internal/client';
-import type { HostSettings } from 'decoraft/internal/server';
+import type { HostSettings } from 'decoraft/internal/host';
 import { until } from '../../support/node-process.js';
 import { ProcessCluster } from '../../support/process-cluster.js';
 

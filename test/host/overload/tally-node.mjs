@@ -5,7 +5,8 @@
  */
 import { readFileSync } from 'node:fs';
 import { systemClock, systemRandom } from 'decoraft/internal/base';
-import { assembleNode, durableStorage } from 'decoraft/parts';
+import { durableStorage } from 'decoraft/parts';
+import { assembleNode } from 'decoraft/server';
 import { createFunctionService, stderrLogger } from 'decoraft/server';
 import { slowDisk } from './slow-disk.mjs';
 import { Tally } from './tally.mjs';

@@ -2,9 +2,10 @@
 import { type AccessRule, ref } from 'decoraft';
 import { type Cluster, createLiveList, DecoraftError, type LiveQuery } from 'decoraft/client';
 import type { Clock } from 'decoraft/internal/base';
+import type { NodeDescription } from 'decoraft/internal/node';
 import { MemoryDatabase } from 'decoraft/internal/rows';
 import type { Dialer } from 'decoraft/internal/rpc';
-import { memoryStorage, type NodeDescription, type Storage } from 'decoraft/parts';
+import { memoryStorage, type Storage } from 'decoraft/parts';
 import { createSecret, entities } from 'decoraft/server';
 import { expect, it, onTestFinished } from 'vitest';
 import { createRequest } from '../../http/support.js';

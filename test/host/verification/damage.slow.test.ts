@@ -1,11 +1,11 @@
 /** The state of a replica changes without a command, as after a flipped bit. */
 import { cmd, qry, StateMachine, table } from 'decoraft';
 import { DIFFERING_STATES } from 'decoraft/internal/protocol';
+import { findProblems } from 'decoraft/internal/server';
 import { defineOperations } from 'decoraft/internal/state-machine';
 import { ClusterAdmin, entities, takeBackup } from 'decoraft/server';
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { openArchive } from '../../../packages/decoraft/src/archive/index.js';
-import { findProblems } from '../../../packages/decoraft/src/console/index.js';
+import { openArchive } from '../../../packages/decoraft/src/features/backup/archive/index.js';
 import { call, type Caller } from '../../rigs/swarm/feature.js';
 import { Bucket } from '../../server/backup/bucket.js';
 import { damageRows, getRawInstance, queryReplica } from '../../support/damage.js';
@@ -118,7 +118,7 @@ describe.each(PLACES)('damage in %s', (where) => {
     await expectHealed(POSTED, [id]);
     await pin();
     await expectHealed(PINNED, [id]);
-    expect(findProblems(cluster.node('c').groupStatus, undefined)).toEqual([
+    expect(findProblems(cluster.node('c').groupStatus)).toEqual([
       expect.stringContaining(`node ${id} had diverged: machine thread differed from the majority`),
     ]);
   });
@@ -293,7 +293,7 @@ describe('without a majority', () => {
     await cluster.leader();
     const description = `machine thread differs at entry ${index} without a majority (a against b)`;
     expect((await administer((admin) => admin.survey())).view.dispute).toEqual({ index, description });
-    expect(findProblems(cluster.node('b').groupStatus, undefined)).toContain(DIFFERING_STATES);
+    expect(findProblems(cluster.node('b').groupStatus)).toContain(DIFFERING_STATES);
     expect(await cluster.during(cluster.assembled('b').monitor.collectMetrics())).toContain(
       `${description}"} 1`,
     );

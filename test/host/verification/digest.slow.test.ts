@@ -8,12 +8,14 @@ import {
   type SessionId,
 } from 'decoraft/internal/protocol';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
-import { defineOperations, Replica } from 'decoraft/internal/state-machine';
+import type { Replica } from 'decoraft/internal/state-machine';
+import { defineOperations } from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
 import { describe, expect, it } from 'vitest';
 import { EntityLog } from '../../state-machine/entities/entity-log.js';
 import { defineRelease } from '../../support/releases.js';
 import { getRawInstance } from '../../support/damage.js';
+import { FullReplica } from '../../support/replicas.js';
 
 /** @param input Stands for anything that is not in the log. It is 0 on one replica, and 1 on the other. */
 type Command = (self: Plain, input: number) => unknown;
@@ -66,7 +68,7 @@ function getDigest(
   input: number,
   damage?: Damage,
 ): Replica['digest'] {
-  const replica = new Replica({ encode: encodeValue, decode: decodeValue });
+  const replica = new FullReplica({ encode: encodeValue, decode: decodeValue });
   replica.register('subject', machine);
   replica.register('receivers', entities(Plain));
   const apply = (proposal: Proposal) =>

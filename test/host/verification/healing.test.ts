@@ -1,10 +1,10 @@
 import { cmd, qry, StateMachine } from 'decoraft';
+import { findProblems } from 'decoraft/internal/server';
 import { defineOperations } from 'decoraft/internal/state-machine';
 import { ClusterAdmin, restoreBackup } from 'decoraft/server';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { Counter } from '../../../examples/counter/src/counter.machine.js';
 import { Workspace } from '../../../packages/cli/test/command.js';
-import { findProblems } from '../../../packages/decoraft/src/console/index.js';
 import { Bucket } from '../../server/backup/bucket.js';
 import { VirtualCluster, type VirtualOptions } from '../../support/virtual-cluster.js';
 import { Caller } from '../../rigs/swarm/feature.js';
@@ -97,9 +97,7 @@ describe('a call that differs', () => {
       undefined,
     ]);
     await cluster.pass(300);
-    expect(findProblems(cluster.node('a').groupStatus, undefined)).toEqual([
-      `node b had diverged: ${description}`,
-    ]);
+    expect(findProblems(cluster.node('a').groupStatus)).toEqual([`node b had diverged: ${description}`]);
     expect(await cluster.during(cluster.assembled('b').monitor.collectMetrics())).toContain(description);
   });
 

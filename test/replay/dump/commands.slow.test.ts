@@ -7,6 +7,7 @@ import { createToken, entities } from 'decoraft/server';
 import * as fc from 'fast-check';
 import { execFile, spawnSync } from 'node:child_process';
 import { promisify } from 'node:util';
+import { Erasures } from 'decoraft/internal/features/erasure';
 import { expect, it, vi } from 'vitest';
 import { MAIN } from '../../../packages/cli/test/command.js';
 import { PAGES } from '../../support/documentation.js';
@@ -195,7 +196,7 @@ it('refuses a dump that is older than the erasures that the group remembers', as
   const { client, node } = await start();
   await call(client, 'depot').run('add', 'n', 'north');
   await decoraft('dump depot --to old');
-  node.raft.replica.erasures.memory.add({ fingerprints: ['forgotten', 'kept'], timeMs: Date.now() }, 1);
+  node.raft.replica.get(Erasures).memory.add({ fingerprints: ['forgotten', 'kept'], timeMs: Date.now() }, 1);
   expect(await decoraft('import old')).toMatch(/^1: .*only remembers its erasures.*use a newer dump/s);
 });
 

@@ -6,6 +6,7 @@ import { connect } from 'decoraft/client';
 import { ClusterAdmin, createSecret } from 'decoraft/server';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { Eraser } from 'decoraft/features/erasure';
 import { globSync } from 'tinyglobby';
 import { afterEach, expect, it, onTestFinished, vi } from 'vitest';
 import { Running, Workspace } from '../../../packages/cli/test/command.js';
@@ -71,7 +72,9 @@ it('a project of rc.3 is released again, and imports its dump into an empty clus
   await expect(duplicate).rejects.toMatchObject({ code: 'AlreadyExists' });
   const admin = new ClusterAdmin({ addresses: [address], secret });
   onTestFinished(() => admin.close());
-  expect((await admin.findData({ principal: 'user-ada' })).entities).toMatchObject([{ key: 'ada' }]);
+  expect((await new Eraser(admin, { principal: 'user-ada' }).find()).entities).toMatchObject([
+    { key: 'ada' },
+  ]);
 });
 
 function copyProject(): Workspace {

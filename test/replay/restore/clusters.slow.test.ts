@@ -48,7 +48,7 @@ async function createSite() {
     /** Returns the names of the restored groups. */
     async restore(directory: string, options: Partial<RestoreOptions> = {}): Promise<readonly string[]> {
       const target = { directory: workspace.path(directory), id: 'a', address };
-      const code = { ...describeGroup(), groups: { '*': describeGroup } };
+      const code = { ...describeGroup(), groups: { orders: describeGroup } };
       const { groups } = await restoreBackup({ from, ...target, ...code, ...options });
       return groups.map(({ group }) => group);
     },

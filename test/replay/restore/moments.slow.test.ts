@@ -2,9 +2,9 @@ import { connect } from 'decoraft/client';
 import { hash128, noopLogger } from 'decoraft/internal/base';
 import { readNodeSnapshot } from 'decoraft/internal/host';
 import { nodeId } from 'decoraft/internal/raft';
-import { openSource } from 'decoraft/internal/replay';
+import { openSource } from 'decoraft/internal/features/replay';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
-import { removeSessions, Replica } from 'decoraft/internal/state-machine';
+import { removeSessions } from 'decoraft/internal/state-machine';
 import { durableStorage } from 'decoraft/parts';
 import { restoreBackup, type RestoreOptions, startNode } from 'decoraft/server';
 import { cpSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -15,6 +15,7 @@ import { CounterClient } from '../../../examples/counter/src/generated/counter.c
 import { Bucket } from '../../server/backup/bucket.js';
 import { Account } from '../../state-machine/entities/generated/operations.js';
 import { freePeers } from '../../support/node-process.js';
+import { FullReplica } from '../../support/replicas.js';
 import { createRandom, scaled } from '../../support/seeds.js';
 import { VirtualCluster } from '../../support/virtual-cluster.js';
 import { createCounter, createMachines, getHistory, saveBucket } from './history.js';
@@ -24,7 +25,7 @@ let root: string;
 let from: string;
 let count = 0;
 
-const { sections } = new Replica({ encode: encodeValue, decode: decodeValue });
+const { sections } = new FullReplica({ encode: encodeValue, decode: decodeValue });
 
 beforeAll(async () => {
   root = mkdtempSync(join(tmpdir(), 'decoraft-restore-'));

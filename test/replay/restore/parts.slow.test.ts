@@ -4,6 +4,7 @@ import { entities, restoreBackup, type RestoreOptions, startNode, takeBackup } f
 import { cpSync, mkdirSync, mkdtempSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { Split } from 'decoraft/internal/features/split';
 import { afterEach, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
 import { Workspace } from '../../../packages/cli/test/command.js';
 import { Bucket } from '../../server/backup/bucket.js';
@@ -43,7 +44,7 @@ async function start(dataDir: string, more: object = {}) {
   const wallets = WalletClient.entities(client.group('bank'), 'wallets', PATIENT);
   /** Returns the number of transfers, once each has arrived exactly once. */
   async function audit(): Promise<number> {
-    const parts = () => [...node.groups.values()].flatMap(({ replica }) => replica.split.state.links);
+    const parts = () => [...node.groups.values()].flatMap(({ replica }) => replica.get(Split).state.links);
     const read = () => Promise.all([STAYS, MOVES].map((key) => wallets.get(key).read()));
     await read();
     await until('the queues are empty', () => parts().every(({ outgoing }) => outgoing.length === 0));

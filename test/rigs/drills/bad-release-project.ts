@@ -11,7 +11,8 @@ export const FEES = [
 
 /** @param collector The code for the account that receives the fee. */
 const createAccount = (collector: string): string => `
-import { cmd, qry, ref, signal, StateMachine, type Steps, table, Workflow, workflow } from 'decoraft';
+import { cmd, qry, ref, StateMachine, table } from 'decoraft';
+import { signal, type Steps, Workflow, workflow } from 'decoraft/workflows';
 
 export class Account extends StateMachine {
   private cents = 0;

@@ -14,6 +14,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
 import { parseArgs, promisify } from 'node:util';
 import { type Cluster, connect } from 'decoraft/client';
+import { openPlacement } from 'decoraft/features/placement';
 import { ClusterAdmin, createSecret } from 'decoraft/server';
 import { PAGES } from '../../support/documentation.js';
 import { freePeers, NodeProcess, until } from '../../support/node-process.js';
@@ -182,8 +183,9 @@ async function causeDamage(load: Load): Promise<void> {
 }
 
 async function splitGroup(): Promise<void> {
-  await admin.startSplit('accounts');
-  const isSplit = async () => (await admin.getPlacement()).groups.every(({ split }) => split?.isDone);
+  await openPlacement(admin).startSplit('accounts');
+  const isSplit = async () =>
+    (await openPlacement(admin).overview()).groups.every(({ split }) => split?.isDone);
   await until('the split has finished', () => pause(500).then(isSplit), LIMIT_MS);
   report('The group has split.');
 }
@@ -198,7 +200,7 @@ async function measureRollback(load: Load): Promise<void> {
 
 /** The parts of a split group switch after their root. */
 async function awaitRelease(release: number): Promise<void> {
-  const groups = ['main', ...(await admin.getPlacement()).groups.map(({ name }) => name)];
+  const groups = ['main', ...(await openPlacement(admin).overview()).groups.map(({ name }) => name)];
   const awaitSwitch = async (group: string): Promise<void> => {
     const own = new ClusterAdmin({ addresses, group, secret });
     await until(`${group} runs release ${release}`, () => runsRelease(own, release)).finally(() =>

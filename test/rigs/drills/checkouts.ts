@@ -15,6 +15,7 @@ import { json } from 'node:stream/consumers';
 import { setTimeout as pause } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { type Cluster, connect } from 'decoraft/client';
+import { openPlacement } from 'decoraft/features/placement';
 import { ClusterAdmin } from 'decoraft/server';
 import { Project } from '../../project/project.js';
 import { freePeers, NodeProcess, until } from '../../support/node-process.js';
@@ -128,10 +129,10 @@ async function killLeaders(...groups: ClusterAdmin[]): Promise<void> {
 }
 
 async function split(): Promise<void> {
-  await main.startSplit('bookings');
+  await openPlacement(main).startSplit('bookings');
   await killLeaders(parts[0]!);
   await poll('the split has finished', async () =>
-    (await main.getPlacement()).groups.every((group) => group.split?.isDone),
+    (await openPlacement(main).overview()).groups.every((group) => group.split?.isDone),
   );
 }
 

@@ -12,7 +12,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { connect } from 'decoraft/client';
-import type { PlacementOverview } from 'decoraft/internal/server';
+import { openPlacement, type PlacementOverview } from 'decoraft/internal/features/placement';
 import { ClusterAdmin } from 'decoraft/server';
 import { Pace } from '../../../bench/support/pace.js';
 import { quantile } from '../../../bench/support/quantiles.js';
@@ -55,7 +55,8 @@ class GrowingCluster {
 
   async shrink(size: number): Promise<void> {
     const leaving = [...this.#hosts.keys()].filter((number) => number > size);
-    for (const number of leaving) await repeat(() => this.#admin.setDraining(`node-${number}`, true));
+    for (const number of leaving)
+      await repeat(() => openPlacement(this.#admin).setDraining(`node-${number}`, true));
     await this.#until('the nodes are empty', ({ nodes }) =>
       nodes.every(({ isDraining, replicas, votesInMain }) => !isDraining || (replicas === 0 && !votesInMain)),
     );
@@ -73,7 +74,8 @@ class GrowingCluster {
   async split(count: number): Promise<string> {
     const startMs = performance.now();
     await repeat(async () => {
-      if ((await this.#admin.getPlacement()).groups.length < count) await this.#admin.startSplit(group);
+      if ((await openPlacement(this.#admin).overview()).groups.length < count)
+        await openPlacement(this.#admin).startSplit(group);
     });
     await this.#until(
       'the split has finished',
@@ -150,7 +152,12 @@ class GrowingCluster {
   }
 
   async #until(what: string, isMet: (overview: PlacementOverview) => boolean): Promise<void> {
-    const check = () => pause(500).then(() => this.#admin.getPlacement().then(isMet, () => false));
+    const check = () =>
+      pause(500).then(() =>
+        openPlacement(this.#admin)
+          .overview()
+          .then(isMet, () => false),
+      );
     await until(what, check, LIMIT_MS);
   }
 }

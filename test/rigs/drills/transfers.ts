@@ -12,7 +12,8 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
 import { parseArgs } from 'node:util';
 import { type Cluster, connect } from 'decoraft/client';
-import type { PlacementOverview } from 'decoraft/internal/server';
+import { openPlacement } from 'decoraft/features/placement';
+import type { PlacementOverview } from 'decoraft/internal/features/placement';
 import { ClusterAdmin, entities, restoreBackup } from 'decoraft/server';
 import { Project } from '../../project/project.js';
 import { freePeers, NodeProcess, until } from '../../support/node-process.js';
@@ -87,10 +88,12 @@ function untilGroups<Value>(
   find: (groups: PlacementOverview['groups']) => Value | undefined | false,
 ) {
   const check = () =>
-    admin.getPlacement().then(
-      ({ groups }) => find(groups),
-      () => undefined,
-    );
+    openPlacement(admin)
+      .overview()
+      .then(
+        ({ groups }) => find(groups),
+        () => undefined,
+      );
   return until(what, () => pause(200).then(check), LIMIT_MS);
 }
 
@@ -108,7 +111,7 @@ async function killLeader(client: Cluster, group: string): Promise<void> {
 
 /** Kills the first leader of the new part. */
 async function split(client: Cluster, child: string): Promise<void> {
-  await admin.startSplit('wallets');
+  await openPlacement(admin).startSplit('wallets');
   await killLeader(client, child);
   await untilGroups('the split has finished', (groups) => groups.every((group) => group.split?.isDone));
 }

@@ -20,7 +20,7 @@ import type { Edit, Mutation } from './mutation.js';
 
 export const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
 /** The folders that `scripts/bundle.mjs` writes. */
-const CHUNK_FOLDERS = ['packages/decoraft/dist/node', 'packages/decoraft/dist/unexported'];
+const CHUNK_FOLDERS = ['packages/decoraft/dist/bundled', 'packages/decoraft/dist/unexported'];
 
 /**
  * Number of occurrences of `find` in the mutation's source file. If it is not 1, the mutation is outdated.

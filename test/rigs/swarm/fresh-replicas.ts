@@ -5,16 +5,17 @@ import { localProject } from 'decoraft/internal/project';
 import { readVerdict, type VerdictProposal } from 'decoraft/internal/protocol';
 import { type Entry, toIndex } from 'decoraft/internal/raft';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
+import type { Replica } from 'decoraft/internal/state-machine';
 import {
   type CallSupervisor,
   CacheBudget,
   isEntities,
   getOriginal,
-  Replica,
   runAlone,
 } from 'decoraft/internal/state-machine';
 import type { RaftService } from 'decoraft/parts';
 import { entities } from 'decoraft/server';
+import { FullReplica } from '../../support/replicas.js';
 import type { Draws } from './draws.js';
 import { check } from './feature.js';
 
@@ -100,7 +101,7 @@ export class FreshReplicas {
   }
 
   #start({ machines }: RaftService, snapshot: Uint8Array | undefined): Replica {
-    const fresh = new Replica(
+    const fresh = new FullReplica(
       { encode: encodeValue, decode: decodeValue },
       { cache: new CacheBudget(this.#cacheBytes), project: localProject },
     );

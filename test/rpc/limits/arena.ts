@@ -1,8 +1,9 @@
 import type { Cluster } from 'decoraft/client';
-import { encodeProposal, GROUP_METHOD } from 'decoraft/internal/protocol';
+import { PAUSE_SERVICE, PauseServiceClient } from 'decoraft/internal/features/pauses';
+import type { NodeDescription } from 'decoraft/internal/node';
 import { toIndex } from 'decoraft/internal/raft';
 import { type Dialer, openChannel } from 'decoraft/internal/rpc';
-import type { NodeDescription, RaftService } from 'decoraft/parts';
+import type { RaftService } from 'decoraft/parts';
 import { entities } from 'decoraft/server';
 import { onTestFinished } from 'vitest';
 import { createRequest } from '../../http/support.js';
@@ -96,14 +97,10 @@ export class Arena {
 
   /** Makes the messages to the machine `paused` pile up. */
   async pause(): Promise<void> {
-    const proposal = { kind: 'pause', isPaused: true, machine: 'paused' } as const;
     const { cluster } = this;
-    const transport = this.#createNodeDialer('a');
-    const channel = await cluster.during(
-      openChannel(cluster.address('a'), { clock: cluster.clock, transport }),
+    await cluster.during(
+      new PauseServiceClient(cluster.node('a').groupStatus.leaders, PAUSE_SERVICE).pause('paused'),
     );
-    await cluster.during(new RawUser(channel).call(GROUP_METHOD.pause, encodeProposal(proposal)));
-    channel.close();
   }
 
   /** The network in memory has no TLS, which would identify a node. */

@@ -1,6 +1,6 @@
 /** The default quotas follow the room of the leader, and an operator sees who comes near a quota. */
+import type { NodeDescription } from 'decoraft/internal/node';
 import { DEFAULT_QUOTAS } from 'decoraft/internal/rpc/server';
-import type { NodeDescription } from 'decoraft/internal/server';
 import { SimulatedDisk } from 'decoraft/internal/storage/simulated';
 import { durableStorage } from 'decoraft/parts';
 import { entities } from 'decoraft/server';

@@ -1,9 +1,9 @@
 /** For each limit in `LIMITS` and each route, Eve takes all that she can get, and then Ada must still work. */
 import { type LimitName, LIMITS } from 'decoraft/internal/base';
+import type { NodeDescription } from 'decoraft/internal/node';
 import { KEYS_NAME, toKeyedArguments } from 'decoraft/internal/protocol';
 import { callFunction } from 'decoraft/internal/rpc';
 import { DEFAULT_QUOTAS } from 'decoraft/internal/rpc/server';
-import type { NodeDescription } from 'decoraft/parts';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { STREAM } from '../../http/support.js';
 import { defineUncompiled } from '../../support/releases.js';

@@ -1,4 +1,5 @@
-import { cmd, event, qry, signal, StateMachine, type Steps, sub, Workflow, workflow } from 'decoraft';
+import { cmd, event, qry, StateMachine, sub } from 'decoraft';
+import { signal, type Steps, Workflow, workflow } from 'decoraft/workflows';
 import type { Echo } from './echo.service.js';
 
 /** Something that uses up a limit. */

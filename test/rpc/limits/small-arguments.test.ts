@@ -2,10 +2,10 @@
 import type { LoggedQuotas } from 'decoraft/internal/base';
 import { machineId } from 'decoraft/internal/protocol';
 import { decodeValue, DEFAULT_QUOTAS, encodeValue } from 'decoraft/internal/rpc';
-import { Replica } from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
 import { describe, expect, it } from 'vitest';
 import { createCall, GroupLog } from '../../state-machine/split/group-log.js';
+import { FullReplica } from '../../support/replicas.js';
 import { Pad, Sheet } from './generated/operations.js';
 
 /** The defaults of a large node. */
@@ -78,7 +78,7 @@ it('charges about the bytes that index entries take', () => {
 });
 
 function start(quotas: Partial<LoggedQuotas>, key: string | undefined) {
-  const replica = new Replica({ encode: encodeValue, decode: decodeValue });
+  const replica = new FullReplica({ encode: encodeValue, decode: decodeValue });
   replica.register('pad', new Pad());
   replica.register('sheets', entities(Sheet));
   const log = new GroupLog(undefined, undefined, replica);

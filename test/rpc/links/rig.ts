@@ -1,6 +1,6 @@
 import { Locks, Value } from '@decoraft/collections';
 import type { ConnectOptions, Dialer } from 'decoraft/client';
-import type { HostSettings } from 'decoraft/internal/server';
+import type { HostSettings } from 'decoraft/internal/host';
 import { onTestFinished } from 'vitest';
 import { FaultyLinks } from '../../support/faulty-links.js';
 import { VirtualCluster, type VirtualOptions } from '../../support/virtual-cluster.js';

@@ -1,4 +1,5 @@
 import type { LoggedPrincipal } from 'decoraft/internal/base';
+import { Split } from 'decoraft/internal/features/split';
 import {
   encodeProposal,
   encodeTimestampedProposal,
@@ -8,10 +9,10 @@ import {
 } from 'decoraft/internal/protocol';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
 import { DEFAULT_QUOTAS } from 'decoraft/internal/rpc/server';
-import { Replica } from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
 import { expect, test } from 'vitest';
 import { createCall, GroupLog } from '../../state-machine/split/group-log.js';
+import { FullReplica, toEntry } from '../../support/replicas.js';
 import { Stop } from './generated/operations.js';
 
 const STOPS = machineId('stops');
@@ -119,7 +120,9 @@ test('an erasure removes the ID from the reports as soon as the queues are empty
   const tree = new Tree();
   tree.press(EVE, NEAR, [FAR]);
   const findId = () =>
-    tree.parts.map(({ replica }) => Buffer.from(replica.backlogs.section.save()!.head).includes(EVE.id));
+    tree.parts.map(({ replica }) =>
+      Buffer.from(replica.get(Split).backlogs.section.save()!.head).includes(EVE.id),
+    );
   expect(findId()).toEqual([true, true]);
   const targets = {
     principals: [EVE.id],
@@ -127,13 +130,15 @@ test('an erasure removes the ID from the reports as soon as the queues are empty
     shared: [],
     fingerprints: [],
   };
-  tree.find(FAR).append({ kind: 'erase', ...targets, timeMs: 0, keepsParents: false, replyGraceMs: 0 });
+  tree
+    .find(FAR)
+    .append(toEntry({ kind: 'erasure.erase', ...targets, timeMs: 0, keepsParents: false, replyGraceMs: 0 }));
   tree.find(FAR).deliver(tree.find(NEAR));
   expect(findId()).toEqual([false, false]);
 });
 
 function createPart(name: string, parent?: GroupLog): GroupLog {
-  const replica = new Replica({ encode: encodeValue, decode: decodeValue });
+  const replica = new FullReplica({ encode: encodeValue, decode: decodeValue });
   replica.register('stops', entities(Stop));
   return new GroupLog(name, parent, replica);
 }
@@ -149,14 +154,14 @@ class Tree {
   }
 
   find(key: string): GroupLog {
-    return this.parts.find(({ replica }) => replica.split.holdsPartition(key))!;
+    return this.parts.find(({ replica }) => replica.get(Split).holdsPartition(key))!;
   }
 
   /** Splits the part of a key at a fraction of all slots. */
   split(key: string, fraction: number): void {
     const parent = this.find(key);
     const child = createPart(`town--${this.parts.length + 1}`, parent);
-    parent.append({ kind: 'split', group: child.name, from: fraction * SLOT_COUNT });
+    parent.append(toEntry({ kind: 'split.start', group: child.name, from: fraction * SLOT_COUNT }));
     parent.finishSplit(child);
     this.parts.push(child);
     this.settle();
@@ -212,7 +217,7 @@ class Tree {
       if (replica.quotas.active.has(id)) part.append({ kind: 'user-turns', users: [id] }, user);
     const data = encodeTimestampedProposal(replica.time + 100, encodeProposal({ kind: 'advance-time' }));
     if (replica.nextDueMs < Infinity) replica.apply({ index: replica.appliedIndex + 1, term: 1, data });
-    for (const { group, lane, outgoing } of replica.split.state.links) {
+    for (const { group, lane, outgoing } of replica.get(Split).state.links) {
       const neighbour = this.parts.find(({ name }) => name === group)!;
       if (outgoing.length > 0) part.deliver(neighbour, lane);
     }

@@ -15,10 +15,10 @@ import {
   openChannel,
   webSocketDialer,
 } from 'decoraft/internal/rpc';
-import { getPin } from 'decoraft/internal/server';
 import { once } from 'node:events';
 import { get } from 'node:http';
 import { connect } from 'node:net';
+import { getPin } from 'decoraft/internal/rpc/server';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { createRequest, EventReader, STREAM } from '../../http/support.js';
 import { LateOrdersClient } from './generated/late-orders.client.js';

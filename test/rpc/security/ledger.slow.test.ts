@@ -11,10 +11,11 @@ import {
 } from 'decoraft/internal/protocol';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
 import { DEFAULT_QUOTAS } from 'decoraft/internal/rpc/server';
-import { defineOperations, Replica } from 'decoraft/internal/state-machine';
+import { defineOperations } from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
 import { describe, expect, test } from 'vitest';
 import { createCall, GroupLog } from '../../state-machine/split/group-log.js';
+import { FullReplica } from '../../support/replicas.js';
 import { type Contents, Hoard, Pile } from './hoard.js';
 
 class Plain extends StateMachine {
@@ -301,7 +302,7 @@ test('timers that wait for their users stay on disk, and those of another user p
 
 class UserLog extends GroupLog {
   constructor() {
-    const replica = new Replica({ encode: encodeValue, decode: decodeValue });
+    const replica = new FullReplica({ encode: encodeValue, decode: decodeValue });
     for (const Class of [Plain, Rows, Pile, Tangle]) replica.register(Class.name.toLowerCase(), new Class());
     replica.register('map', new ReplicatedMap());
     replica.register('tangles', entities(TangledEntity));

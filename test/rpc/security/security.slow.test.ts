@@ -1,5 +1,5 @@
 import { ThrottledLogger } from 'decoraft/internal/base';
-import { PlacementTable } from 'decoraft/internal/placement';
+import { PlacementTable } from 'decoraft/internal/features/placement';
 import { Channels, CronJobs, Queues, RateLimits, ReplicatedMap, ResultStore } from '@decoraft/collections';
 import {
   CONFIGURATION_NAME,
@@ -43,9 +43,9 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'v
 import { ActiveReplica } from '../../support/active-replica.js';
 import { freePeers, until } from '../../support/node-process.js';
 import { Workspace } from '../../../packages/cli/test/command.js';
-import { encodeMessage } from '../../../packages/decoraft/dist/host/peers/raft-messages.js';
-import { SessionMonitor } from '../../../packages/decoraft/dist/host/duties/session-monitor.js';
-import { MemberRegistry } from '../../../packages/decoraft/dist/membership/registry/generated/operations.js';
+import { encodeMessage } from '../../../packages/decoraft/dist/toolkit/host/peers/raft-messages.js';
+import { SessionMonitor } from '../../../packages/decoraft/dist/toolkit/host/duties/session-monitor.js';
+import { MemberRegistry } from '../../../packages/decoraft/dist/features/membership/registry/generated/operations.js';
 import { Configuration, Master } from 'decoraft/internal/service/standard';
 import { DeskClient } from './generated/desk.client.js';
 import { Vault } from './generated/operations.js';

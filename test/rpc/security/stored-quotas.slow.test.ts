@@ -1,4 +1,5 @@
 import type { LoggedPrincipal, StoredQuotas } from 'decoraft/internal/base';
+import { Split } from 'decoraft/internal/features/split';
 import {
   type Call,
   encodeProposal,
@@ -10,10 +11,11 @@ import {
 } from 'decoraft/internal/protocol';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
 import { DEFAULT_QUOTAS } from 'decoraft/internal/rpc/server';
-import { Replica } from 'decoraft/internal/state-machine';
+import type { Replica } from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
 import { describe, expect, test } from 'vitest';
 import { createCall, GroupLog } from '../../state-machine/split/group-log.js';
+import { FullReplica } from '../../support/replicas.js';
 import { type Contents, Hoard, Pile } from './hoard.js';
 
 const createUser = (id: string, quotas: Partial<StoredQuotas> = {}): LoggedPrincipal => ({
@@ -224,7 +226,7 @@ test('a split moves holdings, and the messages that wait for a turn', () => {
   for (const part of [log, child]) {
     part.append({ kind: 'advance-time' });
     part.giveTurn(ADA);
-    const own = keys.filter((key) => part.replica.split.holdsPartition(key));
+    const own = keys.filter((key) => part.replica.get(Split).holdsPartition(key));
     expect(own.length).toBeGreaterThan(0);
     expect([part.getUsed(ADA, 'entities'), part.getUsed(ADA, 'messages')]).toEqual([own.length, 0]);
     for (const key of own) expect(part.read(key).received).toEqual(count(7));
@@ -238,7 +240,7 @@ const once = (key: string): Call =>
   createCall('once', toKeyedArguments({ key, fingerprint: '', call: pile('clear') }), KEYS_MACHINE);
 
 function createReplica(options?: Replica['options']): Replica {
-  const replica = new Replica({ encode: encodeValue, decode: decodeValue }, options);
+  const replica = new FullReplica({ encode: encodeValue, decode: decodeValue }, options);
   replica.register('hoards', entities(Hoard));
   replica.register('pile', new Pile());
   return replica;

@@ -1,5 +1,5 @@
 import { type Cluster, type ConnectOptions, DecoraftError, type Dialer } from 'decoraft/client';
-import type { NodeDescription } from 'decoraft/parts';
+import type { NodeDescription } from 'decoraft/internal/node';
 import { onTestFinished } from 'vitest';
 import { VirtualCluster } from '../../support/virtual-cluster.js';
 import { Desk } from '../security/generated/operations.js';

@@ -1,8 +1,7 @@
-import { openArchive } from 'decoraft/internal/archive';
-import { readNodeSnapshot } from 'decoraft/internal/host';
+import { openArchive } from 'decoraft/internal/features/backup';
+import { type HostSettings, readNodeSnapshot } from 'decoraft/internal/host';
 import { toIndex } from 'decoraft/internal/raft';
 import { readSnapshotHead } from 'decoraft/internal/state-machine';
-import type { HostSettings } from 'decoraft/internal/server';
 import { type BackupOptions, restoreBackup } from 'decoraft/server';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -10,7 +10,7 @@ import {
   openArchive,
   readCheckedData,
   writeNewArchive,
-} from '../../../packages/decoraft/dist/archive/index.js';
+} from '../../../packages/decoraft/dist/features/backup/archive/index.js';
 import { Bucket } from './bucket.js';
 
 const PIECES = [Buffer.alloc(300_000, 1), Buffer.alloc(1, 2), Buffer.alloc(5_000, 3)] as const;

@@ -1,10 +1,10 @@
 import type { StateMachine } from 'decoraft';
-import { type Catalog, openArchive, readCatalog } from 'decoraft/internal/archive';
+import { type Catalog, openArchive, readCatalog } from 'decoraft/internal/features/backup';
 import { GroupState, MemberDirectory } from 'decoraft/internal/host';
-import { PLACEMENT_NAME, PlacementTable } from 'decoraft/internal/placement';
+import { PLACEMENT_NAME, PlacementTable } from 'decoraft/internal/features/placement';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
-import { Replica } from 'decoraft/internal/state-machine';
 import type { BackupOptions } from 'decoraft/server';
+import { FullReplica } from '../../support/replicas.js';
 
 /** Lists all histories of a group. */
 export async function readCatalogs({ key, to }: BackupOptions, group = 'main'): Promise<Catalog[]> {
@@ -18,7 +18,7 @@ export async function replayInto<Machine extends StateMachine>(
   machine: Machine,
   index = catalog.ranges.at(-1)?.lastIndex ?? 0,
 ): Promise<Machine> {
-  const replica = new Replica({ encode: encodeValue, decode: decodeValue });
+  const replica = new FullReplica({ encode: encodeValue, decode: decodeValue });
   replica.register(name, machine);
   replica.register(PLACEMENT_NAME, new PlacementTable());
   const group = new GroupState(new MemberDirectory(), replica);

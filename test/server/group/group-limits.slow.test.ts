@@ -1,5 +1,5 @@
 import type { DecoraftError } from 'decoraft/client';
-import { DEFAULT_GROUP_LIMITS, type GroupLimits } from 'decoraft/internal/server';
+import { DEFAULT_GROUP_LIMITS, type GroupLimits } from 'decoraft/internal/protocol';
 import { afterEach, describe, expect, it } from 'vitest';
 import { CounterClient } from '../../../examples/counter/src/generated/counter.client.js';
 import { VirtualCluster } from '../../support/virtual-cluster.js';

@@ -2,7 +2,7 @@ import { mkdtemp, readdir, rm, stat } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type Cluster, connect } from 'decoraft/client';
-import { inspectNode } from 'decoraft/internal/server';
+import { inspectNode } from 'decoraft/internal/node';
 import type { RaftService } from 'decoraft/parts';
 import { type DecoraftNode, type NodeOptions, startNode, takeBackup } from 'decoraft/server';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';

@@ -2,6 +2,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { connect } from 'decoraft/client';
+import { backup } from 'decoraft/features/backup';
 import { durableStorage, RaftService, RpcServer } from 'decoraft/parts';
 import { createFunctionService, restoreBackup, takeBackup } from 'decoraft/server';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
@@ -29,7 +30,7 @@ async function listen(id: string) {
   await server.listen();
   function add(group: string, path = join(directory, id, group)): RaftService {
     const storage = durableStorage(path, { segmentBytes: 65_536 });
-    const raft = later(new RaftService({ server, storage, id, group }));
+    const raft = later(new RaftService({ server, storage, id, group, features: [backup()] }));
     raft.register('counter', new Counter());
     return raft;
   }

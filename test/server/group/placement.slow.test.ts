@@ -1,7 +1,11 @@
 import { readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { PLACEMENT_NAME, PlacementServiceClient, PlacementTableClient } from 'decoraft/internal/placement';
+import {
+  PLACEMENT_NAME,
+  PlacementServiceClient,
+  PlacementTableClient,
+} from 'decoraft/internal/features/placement';
 import { decodeLiveOpening, DEFAULT_GROUP, GROUP_METHOD, groupServiceName } from 'decoraft/internal/protocol';
 import { methodId, openChannel, serviceId } from 'decoraft/internal/rpc';
 import { ClusterAdmin, restoreBackup } from 'decoraft/server';

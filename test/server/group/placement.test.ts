@@ -1,8 +1,8 @@
 import { createRefusal, DecoraftError } from 'decoraft/internal/base';
+import type { PlacementOverview } from 'decoraft/internal/features/placement';
+import { forceNewCluster, type NodeDescription, planForcedCluster } from 'decoraft/internal/node';
 import type { Dialer } from 'decoraft/internal/rpc';
 import { Member, Observer } from 'decoraft/membership';
-import { forceNewCluster, type PlacementOverview, planForcedCluster } from 'decoraft/internal/server';
-import type { NodeDescription } from 'decoraft/parts';
 import { entities, type PlacementOptions } from 'decoraft/server';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { Counter } from '../../../examples/counter/src/counter.machine.js';

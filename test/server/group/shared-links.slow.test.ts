@@ -1,4 +1,4 @@
-import { DEFAULT_SETTINGS } from 'decoraft/internal/server';
+import { DEFAULT_SETTINGS } from 'decoraft/internal/host';
 import { afterEach, describe, expect, it } from 'vitest';
 import { CounterClient } from '../../../examples/counter/src/generated/counter.client.js';
 import { VirtualCluster } from '../../support/virtual-cluster.js';

@@ -2,6 +2,7 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { sleep } from 'decoraft/internal/base';
+import { GroupBackup } from 'decoraft/internal/features/backup';
 import { durableStorage } from 'decoraft/internal/storage';
 import { restoreBackup } from 'decoraft/server';
 import { expect, it, onTestFinished } from 'vitest';
@@ -24,7 +25,7 @@ async function start(options: { readonly snapshotIntervalMs?: number } = {}) {
   await write(SECRET);
   await pass(2_500);
   expect(search(SECRET)).not.toEqual([]);
-  const passUntilGone = () => pass(cluster.node('a').groupStatus.backup!.maxAgeMs);
+  const passUntilGone = () => pass(cluster.node('a').groupStatus.findPart(GroupBackup)!.maxAgeMs);
   return { ...world, bucket, passUntilGone, search };
 }
 
@@ -50,7 +51,7 @@ it('objects expire by the announced date although a snapshot is always due', asy
     await put(key, ...rest);
   };
   await write('stays');
-  const dueMs = clock.now() + cluster.node('a').groupStatus.backup!.maxAgeMs;
+  const dueMs = clock.now() + cluster.node('a').groupStatus.findPart(GroupBackup)!.maxAgeMs;
   while (clock.now() < dueMs) {
     await write('stays');
     await pass(100);

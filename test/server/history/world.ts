@@ -1,4 +1,4 @@
-import type { HostSettings } from 'decoraft/internal/server';
+import type { HostSettings } from 'decoraft/internal/host';
 import { durableStorage } from 'decoraft/internal/storage';
 import { onTestFinished } from 'vitest';
 import { SimulatedDisk } from 'decoraft/internal/storage/simulated';

@@ -7,15 +7,16 @@ import { Queue, ReplicatedMapClient } from '@decoraft/collections/client';
 import type { StateMachine } from 'decoraft';
 import { NamedSubscription } from 'decoraft/client';
 import { VirtualClock } from 'decoraft/internal/base';
-import { addMonitor, RpcServer } from 'decoraft/parts';
+import { RpcServer } from 'decoraft/parts';
 import { createSecret, entities, takeBackup } from 'decoraft/server';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
+import { addMonitor } from 'decoraft/internal/features/monitoring';
 import { expect, it, onTestFinished, type TestContext, vi } from 'vitest';
 import { CronJobsClient } from '../../../packages/collections/src/cron/generated/cron-jobs.client.js';
-import { createAuthority } from '../../../packages/decoraft/src/rpc/security/certificates.js';
-import { deriveKeys } from '../../../packages/decoraft/src/rpc/security/keys.js';
+import { createAuthority } from '../../../packages/decoraft/src/toolkit/rpc/security/certificates.js';
+import { deriveKeys } from '../../../packages/decoraft/src/toolkit/rpc/security/keys.js';
 import { Arena } from '../../rpc/limits/arena.js';
 import { Bucket } from '../backup/bucket.js';
 import { failItem, runJob, SCHEDULE } from '../../dashboard/support.js';
@@ -27,6 +28,7 @@ import { Shelf as StrictShelf } from '../../rigs/swarm/shelves/release-2/generat
 import { blockGroup, breakCounter } from '../node/faulty-counter.js';
 import { Gateway, Script } from '../../state-machine/workflows/generated/operations.js';
 import { ScriptClient } from '../../state-machine/workflows/generated/script.client.js';
+import { toEntry } from '../../support/replicas.js';
 import { SourceCounter, WITH_SOURCE_COUNTER } from '../../support/source-counter.js';
 import { IDS, type MonitoredCluster, startMonitored } from './monitored-cluster.js';
 import { createDirectory, parseMetrics, runPromtool } from './promtool.js';
@@ -475,7 +477,9 @@ it('a paused machine fires only its own alert', async (context) => {
   const { cluster } = world;
   const box = BoxClient.entities(await cluster.connect(), 'boxes').get('a');
   const { proposer } = cluster.node(await cluster.leader()).groupStatus.node!;
-  await cluster.during(proposer.proposeOwn({ kind: 'pause', isPaused: true, machine: 'boxes' }));
+  await cluster.during(
+    proposer.proposeOwn(toEntry({ kind: 'pauses.set', isPaused: true, machine: 'boxes' })),
+  );
   await cluster.during(Promise.all([box.noteLater(0, 'late'), box.tell('b', 'waits')]));
   await cluster.pass(70_000, 500);
   (await new Recording().scrape(world)).expectAlerts(context, ['DecoraftMachinePaused']);

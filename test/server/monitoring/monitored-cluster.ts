@@ -1,8 +1,9 @@
 import { type Clock, createDeferred, type Deferred, sleep } from 'decoraft/internal/base';
+import type { Monitor } from 'decoraft/internal/features/monitoring';
+import type { HostSettings } from 'decoraft/internal/host';
 import type { Disk } from 'decoraft/internal/storage';
 import { SimulatedDisk } from 'decoraft/internal/storage/simulated';
-import { durableStorage, type Monitor } from 'decoraft/parts';
-import type { HostSettings } from 'decoraft/internal/server';
+import { durableStorage } from 'decoraft/parts';
 import { onTestFinished } from 'vitest';
 import { CounterClient } from '../../../examples/counter/src/generated/counter.client.js';
 import { VirtualCluster, type VirtualOptions } from '../../support/virtual-cluster.js';

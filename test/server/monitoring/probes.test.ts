@@ -8,7 +8,7 @@ import { Counter } from '../../../examples/counter/src/counter.machine.js';
 import { CounterClient } from '../../../examples/counter/src/generated/counter.client.js';
 import { freePeers } from '../../support/node-process.js';
 import { startRig } from '../../rpc/links/rig.js';
-import { MembershipChanger } from '../../../packages/decoraft/src/host/members/membership-changer.js';
+import { MembershipChanger } from '../../../packages/decoraft/src/toolkit/host/members/membership-changer.js';
 import { PAGES } from '../../support/documentation.js';
 import { IDS, startMonitored } from './monitored-cluster.js';
 import { createDirectory, parseMetrics, runPromtool } from './promtool.js';
@@ -251,7 +251,7 @@ describe('metrics', () => {
     const source = ['metrics', 'monitor']
       .map((name) =>
         readFileSync(
-          new URL(`../../../packages/decoraft/src/server/monitoring/${name}.ts`, import.meta.url),
+          new URL(`../../../packages/decoraft/src/features/monitoring/${name}.ts`, import.meta.url),
           'utf8',
         ),
       )

@@ -1,3 +1,4 @@
+import { openPlacement } from 'decoraft/features/placement';
 import { ClusterAdmin } from 'decoraft/server';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { CounterClient } from '../../../examples/counter/src/generated/counter.client.js';
@@ -50,7 +51,7 @@ it.for([
       undecided: { position: { index }, report: { args: '13' } },
       unreachable: ['a'],
     });
-    expect((await cluster.during(admin.getPlacement())).groups).toHaveLength(1);
+    expect((await cluster.during(openPlacement(admin).overview())).groups).toHaveLength(1);
 
     await cluster.during(admin.decideCall('skip', index));
     expect(await cluster.during(counter.add(1))).toBe(1);

@@ -1,6 +1,6 @@
 import type { Logger } from 'decoraft/internal/base';
 import { DecoraftError } from 'decoraft';
-import type { Observed } from 'decoraft/internal/server';
+import type { Observed } from 'decoraft/internal/host';
 import { afterEach, beforeEach, describe, expect, expectTypeOf, it } from 'vitest';
 import { CounterClient } from '../../../examples/counter/src/generated/counter.client.js';
 import { VirtualCluster, type VirtualOptions } from '../../support/virtual-cluster.js';

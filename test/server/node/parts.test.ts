@@ -1,9 +1,7 @@
 /** A node that is assembled from `RpcServer` and `RaftService` is as safe as one of `startNode`. */
 import { connect, DecoraftError } from 'decoraft/client';
 import { noopLogger } from 'decoraft/internal/base';
-import { interceptStartNode } from 'decoraft/internal/replay';
 import {
-  addMonitor,
   durableStorage,
   memoryStorage,
   RaftService,
@@ -16,6 +14,9 @@ import { createFunctionService, createSecret, entities, type Logger } from 'deco
 import { readdirSync } from 'node:fs';
 import { pathToFileURL } from 'node:url';
 import { getHeapStatistics } from 'node:v8';
+import { backup } from 'decoraft/features/backup';
+import { addMonitor } from 'decoraft/internal/features/monitoring';
+import { interceptStartNode } from 'decoraft/internal/node';
 import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { Counter } from '../../../examples/counter/src/counter.machine.js';
 import { CounterClient } from '../../../examples/counter/src/generated/counter.client.js';
@@ -155,7 +156,7 @@ describe('a group', () => {
     await createGroup(
       server,
       { counter: new Counter() },
-      { storage: durableStorage(createDirectory()) },
+      { storage: durableStorage(createDirectory()), features: [backup()] },
     ).start();
     await expect.poll(() => readdirSync(backups), { timeout: 20_000 }).not.toEqual([]);
     await closeAll();

@@ -1,6 +1,6 @@
 import type { Cluster } from 'decoraft/client';
+import type { NodeDescription } from 'decoraft/internal/node';
 import { encodeValue, type Service } from 'decoraft/internal/rpc';
-import type { NodeDescription } from 'decoraft/parts';
 import { entities } from 'decoraft/server';
 import { afterEach, describe, expect, it } from 'vitest';
 import { VirtualCluster } from '../../support/virtual-cluster.js';

@@ -6,6 +6,7 @@ import {
   NamedSubscription,
   webSocketDialer,
 } from 'decoraft/client';
+import { Eraser } from 'decoraft/features/erasure';
 import { KEYS_NAME, machineId, ONCE, operationId } from 'decoraft/internal/protocol';
 import { encodeValue } from 'decoraft/internal/rpc';
 import { ClusterAdmin, entities } from 'decoraft/server';
@@ -209,7 +210,7 @@ describe('the option actAs', () => {
     await pouch.pay('bob');
     const admin = new ClusterAdmin({ addresses: Object.values(cluster.peers), secret: cluster.secret });
     onTestFinished(() => admin.close());
-    await admin.erase({ principal: 'returner' });
+    await new Eraser(admin, { principal: 'returner' }).erase();
     await Promise.all([pouch.pay('bob'), pouch.pay('bob')]);
     expect(await pouch.get()).toBe(8);
   });
@@ -221,7 +222,7 @@ describe('the option actAs', () => {
     await credits.ready;
     const admin = new ClusterAdmin({ addresses: Object.values(cluster.peers), secret: cluster.secret });
     onTestFinished(() => admin.close());
-    await admin.erase({ principal: 'leaver' });
+    await new Eraser(admin, { principal: 'leaver' }).erase();
     await expect(takeFirst(credits)).rejects.toThrow();
     expect(await greeting.with(as('bob')).run()).toBe('hello bob');
     await expect.poll(() => getPouch('leaver').pay('bob'), POLL).toBeUndefined();

@@ -3,13 +3,13 @@ import { type AccessRule, ref } from 'decoraft';
 import { noopLogger, type Principal, VirtualClock } from 'decoraft/internal/base';
 import { type Call, decodeEventRecords, machineId } from 'decoraft/internal/protocol';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
-import { Replica } from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
 import { expect, it, vi } from 'vitest';
-import { EventDelivery } from '../../../packages/decoraft/src/host/node/event-delivery.js';
-import { WorkScheduler } from '../../../packages/decoraft/src/rpc/work-scheduler.js';
+import { EventDelivery } from '../../../packages/decoraft/src/toolkit/host/node/event-delivery.js';
+import { WorkScheduler } from '../../../packages/decoraft/src/toolkit/rpc/work-scheduler.js';
 import { createCall, GroupLog } from '../split/group-log.js';
 import { defineUncompiled } from '../../support/releases.js';
+import { FullReplica } from '../../support/replicas.js';
 import { Dossier, Roster } from './generated/operations.js';
 
 const ADA = { id: 'ada', roles: ['guest'] };
@@ -29,7 +29,7 @@ async function start(subscriber = ADA) {
     static override readonly access = rule;
   }
   defineUncompiled(Guarded);
-  const replica = new Replica({ encode: encodeValue, decode: decodeValue });
+  const replica = new FullReplica({ encode: encodeValue, decode: decodeValue });
   replica.register('dossiers', entities(Guarded));
   replica.register('rosters', entities(Roster));
   const log = new GroupLog('main', undefined, replica);

@@ -1,4 +1,5 @@
-import { cmd, index, StateMachine, type Steps, Workflow, workflow } from 'decoraft';
+import { cmd, index, StateMachine } from 'decoraft';
+import { type Steps, Workflow, workflow } from 'decoraft/workflows';
 
 export class Memo extends StateMachine {
   static override readonly access = 'everybody';

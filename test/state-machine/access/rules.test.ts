@@ -1,7 +1,7 @@
 import { cmd, qry, StateMachine } from 'decoraft';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
 import { AuthenticatedCaller } from 'decoraft/internal/rpc/server';
-import { defineOperations, Replica } from 'decoraft/internal/state-machine';
+import { defineOperations } from 'decoraft/internal/state-machine';
 import { createSecret, entities, startNode } from 'decoraft/server';
 import { testMachine } from 'decoraft/testing';
 import { expect, it } from 'vitest';
@@ -9,6 +9,7 @@ import { createCall, GroupLog } from '../split/group-log.js';
 import { freePeers } from '../../support/node-process.js';
 import { defineMigration } from '../../support/releases.js';
 import { MachineProject } from '../../codegen/types/machine-project.js';
+import { FullReplica } from '../../support/replicas.js';
 
 const principal = { id: 'ada', roles: [] };
 
@@ -82,7 +83,7 @@ it.each([{}, { roles: ['*'] }, { access: 'everybody', roles: ['clerk'] }])(
   (statics) => {
     const next = Object.assign(class Next extends define(statics) {}, { roles: ['*'], access: () => true });
     defineMigration(next, Object.getPrototypeOf(next));
-    const replica = new Replica({ encode: encodeValue, decode: decodeValue });
+    const replica = new FullReplica({ encode: encodeValue, decode: decodeValue });
     replica.register('rooms', entities(next));
     const log = new GroupLog('chat', undefined, replica);
     const caller = new AuthenticatedCaller(

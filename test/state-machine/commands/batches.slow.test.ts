@@ -1,6 +1,6 @@
 import { operationId } from 'decoraft/internal/protocol';
 import type { Cluster, DecoraftError } from 'decoraft/client';
-import type { HostSettings } from 'decoraft/internal/server';
+import type { HostSettings } from 'decoraft/internal/host';
 import { afterEach, describe, expect, it } from 'vitest';
 import { CounterClient } from '../../../examples/counter/src/generated/counter.client.js';
 import { Counter } from '../../../examples/counter/src/counter.machine.js';

@@ -1,18 +1,19 @@
 import { StateMachine } from 'decoraft';
 import type { Logger } from 'decoraft/internal/base';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
-import { type Bug, defineOperations, readStack, Replica } from 'decoraft/internal/state-machine';
+import { type Bug, defineOperations, readStack } from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
 import { testMachine } from 'decoraft/testing';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { defineMigration, listVersions } from '../../support/releases.js';
+import { FullReplica } from '../../support/replicas.js';
 import { VirtualCluster } from '../../support/virtual-cluster.js';
 import { readLast } from './bugs/faulty.machine.js';
 import { FaultyFlowClient } from './bugs/generated/faulty-flow.client.js';
 import { FaultyClient } from './bugs/generated/faulty.client.js';
 import { Faulty, FaultyFlow } from './bugs/generated/operations.js';
 
-const LINE = /^.*\n.*faulty\.machine\.ts:6\b/;
+const LINE = /^.*\n.*faulty\.machine\.ts:7\b/;
 const WITH_LINE = expect.objectContaining({ stack: expect.stringMatching(LINE) });
 
 describe('the error of testMachine begins with the line of a bug', () => {
@@ -46,7 +47,7 @@ it('a replica reports the line of a bug in a migration', () => {
   defineOperations(New, '\nmachine New\n');
   defineMigration(New, Old);
   const bugs: Bug[] = [];
-  const replica = new Replica(
+  const replica = new FullReplica(
     { encode: encodeValue, decode: decodeValue },
     { onBug: (bug) => bugs.push(bug) },
   );
@@ -91,7 +92,7 @@ async function startNode(mode: string) {
   const lines: string[] = [];
   const logger: Logger = {
     log(_level, message, fields) {
-      if (String(fields?.['stack']).includes('faulty.machine.ts:6)')) lines.push(message);
+      if (String(fields?.['stack']).includes('faulty.machine.ts:7)')) lines.push(message);
     },
   };
   const machines = () => ({ faulty: entities(Faulty), flows: entities(FaultyFlow) });

@@ -8,14 +8,16 @@ import {
   type SessionId,
 } from 'decoraft/internal/protocol';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
-import { type Applied, getOperations, Replica, type ReplicaOptions } from 'decoraft/internal/state-machine';
+import type { Replica } from 'decoraft/internal/state-machine';
+import { type Applied, getOperations, type ReplicaOptions } from 'decoraft/internal/state-machine';
 import { cmd, event, StateMachine, sub } from 'decoraft';
 import { defineOperations } from 'decoraft/generated/server';
 import { deepStrictEqual } from 'node:assert';
 import { types } from 'node:util';
 import { describe, expect, it } from 'vitest';
-import { getFields } from '../../../packages/decoraft/src/state-machine/fields/machine-state.js';
-import { weighState } from '../../../packages/decoraft/src/state-machine/fields/memory.js';
+import { getFields } from '../../../packages/decoraft/src/toolkit/state-machine/fields/machine-state.js';
+import { weighState } from '../../../packages/decoraft/src/toolkit/state-machine/fields/memory.js';
+import { FullReplica } from '../../support/replicas.js';
 import { seeds } from '../../support/seeds.js';
 import { Plain } from './transactions/generated/operations.js';
 import { NEVER, STEPS } from './transactions/plain.machine.js';
@@ -167,7 +169,7 @@ function findProxies(machine: StateMachine): readonly unknown[] {
 }
 
 function createReplica(machine: StateMachine, options?: ReplicaOptions): Replica {
-  const replica = new Replica({ encode: encodeValue, decode: decodeValue }, options);
+  const replica = new FullReplica({ encode: encodeValue, decode: decodeValue }, options);
   replica.register('machine', machine);
   const table = encodeOperationTable(getOperations(machine));
   const machines = [{ machine: machineId('machine'), name: 'machine', version: 1, table }];

@@ -1,14 +1,5 @@
-import {
-  type AccessRule,
-  cmd,
-  type DecoraftError,
-  qry,
-  ref,
-  StateMachine,
-  type Steps,
-  Workflow,
-  workflow,
-} from 'decoraft';
+import { type AccessRule, cmd, type DecoraftError, qry, ref, StateMachine } from 'decoraft';
+import { type Steps, Workflow, workflow } from 'decoraft/workflows';
 
 /** Every user but Eve has access. */
 export class Binder extends StateMachine {

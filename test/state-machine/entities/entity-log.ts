@@ -8,11 +8,13 @@ import {
   type SessionId,
 } from 'decoraft/internal/protocol';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
-import { type Applied, CacheBudget, Replica } from 'decoraft/internal/state-machine';
+import type { Replica } from 'decoraft/internal/state-machine';
+import { type Applied, CacheBudget } from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
 import { expect } from 'vitest';
 import { createCall } from '../split/group-log.js';
 import { listVersions } from '../../support/releases.js';
+import { FullReplica } from '../../support/replicas.js';
 
 const ID = machineId('things');
 const CODEC = { encode: encodeValue, decode: decodeValue };
@@ -31,7 +33,7 @@ export class EntityLog {
   #sequence = 0;
 
   constructor(type: new () => StateMachine, cache = new CacheBudget(500_000)) {
-    [this.replica, this.twin] = [new Replica(CODEC, { cache }), new Replica(CODEC)];
+    [this.replica, this.twin] = [new FullReplica(CODEC, { cache }), new FullReplica(CODEC)];
     for (const replica of [this.replica, this.twin]) replica.register('things', entities(type));
     this.activate(1);
     this.session = this.append({ kind: 'open-session', timeoutMs: 5_000 }).index as SessionId;
@@ -50,7 +52,7 @@ export class EntityLog {
 
   /** Activates one of the releases of the class. */
   deploy(type: new () => StateMachine): Applied {
-    const leader = new Replica(CODEC);
+    const leader = new FullReplica(CODEC);
     leader.register('things', entities(type));
     return this.append({ ...leader.upgrades.createFirstProposal(), onlyFirst: false });
   }

@@ -1,4 +1,5 @@
-import { type AccessRule, cmd, qry, StateMachine, type Steps, Workflow, workflow } from 'decoraft';
+import { type AccessRule, cmd, qry, StateMachine } from 'decoraft';
+import { type Steps, Workflow, workflow } from 'decoraft/workflows';
 
 /** Bills all its members with a recurring timer, which any of them may start. */
 export class Club extends StateMachine {

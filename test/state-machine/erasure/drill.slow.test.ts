@@ -3,6 +3,7 @@
  * If that changed, the search before the erasure would fail.
  */
 import { randomBytes } from 'node:crypto';
+import { Eraser } from 'decoraft/features/erasure';
 import { expect, it } from 'vitest';
 import { until } from '../../support/node-process.js';
 import { call, LASTING_PLACES, PLACES, SHORT_AGES, Town } from './town.js';
@@ -29,10 +30,10 @@ it.each(['without', 'with'])(
         () => town.findOnDisk(folder, marker).length === PLACES.length,
       );
 
-    const { goneFromBackupMs, goneFromNodesMs } = await town.admin.erase({
+    const { goneFromBackupMs, goneFromNodesMs } = await new Eraser(town.admin, {
       principal: id,
       includesCreated: true,
-    });
+    }).erase();
     let writes = 0;
     const serveUntil = (timeMs: number) =>
       until('the reported date', async () => {

@@ -1,7 +1,11 @@
 import { readFileSync } from 'node:fs';
 import { DecoraftError } from 'decoraft';
+import { Eraser } from 'decoraft/features/erasure';
+import { getHistory } from 'decoraft/internal/features/console';
+import { Erasures } from 'decoraft/internal/features/erasure';
+import { RepairClient } from 'decoraft/internal/features/repair';
+import { Split } from 'decoraft/internal/features/split';
 import { machineId } from 'decoraft/internal/protocol';
-import { RepairClient } from 'decoraft/internal/server';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { MOVES } from '../split/support.js';
 import { until } from '../../support/node-process.js';
@@ -82,28 +86,32 @@ it('a backend erases entities and runs, which neither a retry nor a repair bring
   const person = { machine: 'people', key: MOVES };
   const user = await town.openAdmin([]);
   const admin = await town.openAdmin(['decoraft:backend']);
-  await expect(user.findData(person)).rejects.toMatchObject({ code: 'PermissionDenied' });
-  await expect(user.erase({ principal: 'olga' })).rejects.toMatchObject({ code: 'PermissionDenied' });
-  await expect(admin.erase({ machine: 'board', key: 'x' })).rejects.toThrow(
+  await expect(new Eraser(user, person).find()).rejects.toMatchObject({ code: 'PermissionDenied' });
+  await expect(new Eraser(user, { principal: 'olga' }).erase()).rejects.toMatchObject({
+    code: 'PermissionDenied',
+  });
+  await expect(new Eraser(admin, { machine: 'board', key: 'x' }).erase()).rejects.toThrow(
     'no entities or workflow named board',
   );
-  await expect(admin.erase({ principal: '' })).rejects.toMatchObject({ code: 'InvalidArgument' });
-  await expect(admin.erase({ ...person, principal: 'x' })).rejects.toMatchObject({ code: 'InvalidArgument' });
+  expect(() => new Eraser(admin, { principal: '' })).toThrow('InvalidArgument');
+  expect(() => new Eraser(admin, { ...person, principal: 'x' })).toThrow('InvalidArgument');
 
   const parent = ErrandClient.entities(backend, 'errands').get('parent');
   await parent.start('text', 3);
   const runs = await until('all children run', async () => {
-    const { entities } = await admin.findData({ machine: 'errands', key: 'parent' });
+    const { entities } = await new Eraser(admin, { machine: 'errands', key: 'parent' }).find();
     return entities.length === 4 && entities;
   });
-  expect((await admin.erase({ machine: 'errands', key: runs[1]!.key })).entities).toEqual(runs.slice(1));
+  expect((await new Eraser(admin, { machine: 'errands', key: runs[1]!.key }).erase()).entities).toEqual(
+    runs.slice(1),
+  );
   await expect(parent.result()).rejects.toThrow('was erased');
 
   await call(backend, 'people', MOVES).run('store', 'private');
   await echoOnce(backend, 'once', [MOVES, 'private', 'result']);
   const machine = machineId('people');
   const record = new Uint8Array(node.raft.replica.entities.stores.get(machine)!.readRecord(MOVES)!);
-  expect(await admin.erase(person)).toMatchObject({
+  expect(await new Eraser(admin, person).erase()).toMatchObject({
     entities: [person],
     messages: 1,
     sharedMessages: 1,
@@ -127,7 +135,7 @@ it('a backend erases entities and runs, which neither a retry nor a repair bring
     clearsTables: false,
     rows: [],
   };
-  expect(await repairs.repair('main--2', { kind: 'repair', ...repair })).toEqual({
+  expect(await repairs.repair('main--2', { kind: 'repair.entity', ...repair })).toEqual({
     kind: 'refused',
     reason: expect.stringContaining('was erased at'),
   });
@@ -142,7 +150,7 @@ it('an interrupted erasure can be repeated, and spares what the user has merely 
   await call(town.backend, 'diaries', 'team').run('write', 'invoices');
   await call(town.backend, 'errands', 'vote').run('start', 'vote', 0);
   await call(ada, 'errands', 'vote').run('note', 'ballot');
-  const readConsole = () => JSON.stringify([...town.nodes[0]!.raft.groupStatus.history.newestFirst()]);
+  const readConsole = () => JSON.stringify([...getHistory(town.nodes[0]!.raft.replica).newestFirst()]);
   expect(readConsole()).toContain('private');
   await town.untilUploaded();
   const before = town.nodes[0]!.raft.replica.appliedIndex + 1;
@@ -151,11 +159,11 @@ it('an interrupted erasure can be repeated, and spares what the user has merely 
   const { proposer } = town.nodes[0]!.groups.get('far')!.groupStatus.node!;
   const failure = vi.spyOn(proposer, 'proposeStamped');
   failure.mockRejectedValue(new DecoraftError('InvalidArgument', 'interrupted'));
-  await expect(town.admin.erase({ principal: ADA })).rejects.toThrow('interrupted');
+  await expect(new Eraser(town.admin, { principal: ADA }).erase()).rejects.toThrow('interrupted');
   failure.mockRestore();
   expect(town.findInState('private')).toEqual(['far']);
 
-  const { shared } = await town.admin.erase({ principal: ADA });
+  const { shared } = await new Eraser(town.admin, { principal: ADA }).erase();
   expect(shared).toContainEqual({ group: 'main', machine: 'diaries', key: 'team' });
   expect(town.readState().match(/private[\w-]*|.{0,20}ada-lovelace/g)).toBeNull();
   expect(await call(town.backend, 'diaries', 'team').read('read')).toEqual(['founded', 'invoices']);
@@ -175,12 +183,12 @@ it(
     const town = await Town.start(['a'], FAST);
     const { backend } = town;
     await call(backend, 'diaries', 'ada').run('write', 'private');
-    await town.admin.erase({ machine: 'diaries', key: 'ada' });
+    await new Eraser(town.admin, { machine: 'diaries', key: 'ada' }).erase();
     await call(backend, 'diaries', 'ada').run('write', 'returned');
     const { replica } = town.nodes[0]!.raft;
     const { maxFingerprints } = replica.semantics.erasures;
     const fingerprints = Array.from({ length: maxFingerprints }, (_, number) => String(number));
-    replica.erasures.memory.add({ fingerprints, timeMs: Math.ceil(replica.time) + 1 }, maxFingerprints);
+    replica.get(Erasures).memory.add({ fingerprints, timeMs: Math.ceil(replica.time) + 1 }, maxFingerprints);
     const file = await town.takeBackup();
     await town.restore('restored', { from: file, erasures: town.backup });
     expect(town.findFiles('restored', 'returned')).not.toEqual([]);
@@ -196,8 +204,10 @@ it('an erasure finds each of many entities, also during a split', { tags: 'long'
   for (let first = 0; first < count; first += 1_000)
     await Promise.all(Array.from({ length: 1_000 }, (_, at) => write(first + at)));
   const splitting = town.nodes[0]!.splitGroup('main');
-  await until('the split has begun', () => town.nodes[0]!.raft.replica.split.hasNeighbours);
-  expect((await town.admin.erase({ principal: ADA, includesCreated: true })).entities).toHaveLength(250);
+  await until('the split has begun', () => town.nodes[0]!.raft.replica.get(Split).hasNeighbours);
+  expect(
+    (await new Eraser(town.admin, { principal: ADA, includesCreated: true }).erase()).entities,
+  ).toHaveLength(250);
   await splitting;
   expect(town.readState().includes('private')).toBe(false);
   expect(town.readState().match(/spared/g)).toHaveLength(count - 250);
@@ -217,7 +227,7 @@ it(
     await town.takeBackup();
     const before = town.nodes[0]!.raft.replica.appliedIndex + 1;
     await write('grace', 'kept');
-    await town.admin.erase({ machine: 'diaries', key: 'ada' });
+    await new Eraser(town.admin, { machine: 'diaries', key: 'ada' }).erase();
     await town.untilUploaded();
     const run = (line: string) => workspace.run(...line.split(' '), '--app', 'app.mjs');
 

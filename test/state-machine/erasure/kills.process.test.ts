@@ -3,6 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { Eraser } from 'decoraft/features/erasure';
 import { expect, it, onTestFailed, onTestFinished } from 'vitest';
 import { freePeers, NodeProcess, until } from '../../support/node-process.js';
 import type { Replicas, Step } from './mortal-node.js';
@@ -46,16 +47,19 @@ it(
 
     orderKills(town, ['leader', 'follower'], ['erased']);
     const admin = await town.openAdmin();
-    const interrupted = admin.erase(subject).catch(() => 'interrupted');
+    const interrupted = new Eraser(admin, subject).erase().catch(() => 'interrupted');
     await until('the leader has died', () => nodes.some(({ isRunning }) => !isRunning));
     // Otherwise the erasure would continue with the next leader.
     admin.close();
     await surviveKills(town, nodes, write);
     expect(await interrupted).toBe('interrupted');
-    expect((await town.admin.findData(subject)).entities).not.toEqual([]);
+    expect((await new Eraser(town.admin, subject).find()).entities).not.toEqual([]);
 
     orderKills(town, ['leader'], ['erased']);
-    const [report] = await Promise.all([town.admin.erase(subject), surviveKills(town, nodes, write)]);
+    const [report] = await Promise.all([
+      new Eraser(town.admin, subject).erase(),
+      surviveKills(town, nodes, write),
+    ]);
     const erasedMs = Date.now();
     orderKills(town, ['leader', 'follower'], PURGE_STEPS);
     await surviveKills(town, nodes, write);

@@ -59,12 +59,14 @@ const node: Awaited<ReturnType<typeof startNode>> = await startNode({
   services: { drill: createFunctionService({ describeReplicas, split, takeSnapshots }) },
 });
 
-const { erasures } = node.raft.replica;
-const { onApplied } = erasures;
-erasures.onApplied = () => {
-  maybeDie('erased');
-  onApplied?.();
-};
+const { replica } = node.raft;
+const { onErased } = replica.options;
+replica.listen({
+  onErased(entity) {
+    if (!entity) maybeDie('erased');
+    onErased?.(entity);
+  },
+});
 
 const history = node.raft.log!.history!;
 const beginSegment = history.beginSegment.bind(history);

@@ -1,3 +1,5 @@
+import { Eraser } from 'decoraft/features/erasure';
+import { PAUSE_SERVICE, PauseServiceClient } from 'decoraft/features/pauses';
 import { expect, it, vi } from 'vitest';
 import { MOVES } from '../split/support.js';
 import { until } from '../../support/node-process.js';
@@ -19,7 +21,7 @@ async function untilStarted(town: Town, ...ids: readonly string[]): Promise<void
 
 async function exportAda({ admin }: Town): Promise<string> {
   let text = '';
-  for await (const item of admin.exportData(ADA)) text += JSON.stringify(item);
+  for await (const item of new Eraser(admin, ADA).export()) text += JSON.stringify(item);
   return text;
 }
 
@@ -49,7 +51,7 @@ it('a user owns nothing that she has caused through a shared entity, also in a r
   const exported = await exportAda(town);
   expect(exported).toContain('card-of-ada');
   expect(exported).not.toContain('grace');
-  const { entities, shared } = await town.admin.erase(ADA);
+  const { entities, shared } = await new Eraser(town.admin, ADA).erase();
   expect(listKeys(entities)).toEqual([...own.map((id) => `bills/${id}`), 'patrons/ada'].toSorted());
   expect(listKeys(shared)).toEqual(
     expect.arrayContaining(['bills/chess-grace-1', 'clubs/ada', 'clubs/branch']),
@@ -68,11 +70,11 @@ it('an entity or message is shared if a backend or a shared entity has added to 
   await untilStarted(town, 'solo-ada-2');
   await call(backend, 'clubs', 'go').run('join', 'grace', 'card-of-grace');
   await call(ada, 'clubs', 'go').run('copyTo', 'ada');
-  await admin.pause('bills');
+  await new PauseServiceClient(admin, PAUSE_SERVICE).pause('bills');
   await call(backend, 'clubs', 'go').run('collectBy', 'ada');
 
   expect(await exportAda(town)).not.toContain('grace');
-  expect(listKeys((await admin.erase(ADA)).entities)).toEqual(['clubs/solo', 'patrons/ada']);
+  expect(listKeys((await new Eraser(admin, ADA).erase()).entities)).toEqual(['clubs/solo', 'patrons/ada']);
 });
 
 it('a declared owner prevails over the caller, and passes to child runs', async () => {
@@ -89,7 +91,7 @@ it('a declared owner prevails over the caller, and passes to child runs', async 
   await call(ada, 'clubs', 'edited').run('join', 'guest', 'one');
   await call(await town.connect('grace'), 'clubs', 'edited').run('join', 'guest', 'two');
   await untilStarted(town, 'payroll++', 'dues++');
-  const found = listKeys((await admin.findData(ADA)).entities);
+  const found = listKeys((await new Eraser(admin, ADA).find()).entities);
   expect(found).toEqual(['bills/dues+', 'bills/dues++', 'bills/payroll', 'clubs/given', 'clubs/sold']);
 
   // The owner changes between the search and its entry.
@@ -102,9 +104,9 @@ it('a declared owner prevails over the caller, and passes to child runs', async 
     }
     return propose(proposal, ...rest);
   });
-  await admin.erase(ADA);
+  await new Eraser(admin, ADA).erase();
   await expect(openBill(town, 'dues').result()).rejects.toThrow('was erased');
-  const ofGrace = await admin.findData({ principal: 'grace' });
+  const ofGrace = await new Eraser(admin, { principal: 'grace' }).find();
   expect(listKeys(ofGrace.entities)).toEqual(['bills/payroll+', 'bills/payroll++', 'clubs/sold']);
 });
 
@@ -116,7 +118,7 @@ it('messages and dead letters to others outlive an erasure, and so does the clea
   await patron.run('signUp', 'mail');
   await patron.run('pay', 'grace', 1_000);
   const machines = ['patrons', 'claims', 'bills'];
-  for (const machine of machines) await admin.pause(machine);
+  for (const machine of machines) await new PauseServiceClient(admin, PAUSE_SERVICE).pause(machine);
   await patron.run('pay', 'grace', 10);
   await patron.run('order', 'pending', 'card-of-ada');
   await call(ada, 'clubs', 'chess').run('give', 'grace');
@@ -124,8 +126,12 @@ it('messages and dead letters to others outlive an erasure, and so does the clea
   await call(ada, 'clubs', 'chess').run('collectBy', 'ada');
 
   expect(await exportAda(town)).not.toMatch(/card-of-grace|chess/);
-  expect(await admin.erase(ADA)).toMatchObject({ messages: 2, sharedMessages: 4, failedCleanups: [] });
-  for (const machine of machines) await admin.resume(machine);
+  expect(await new Eraser(admin, ADA).erase()).toMatchObject({
+    messages: 2,
+    sharedMessages: 4,
+    failedCleanups: [],
+  });
+  for (const machine of machines) await new PauseServiceClient(admin, PAUSE_SERVICE).resume(machine);
   await expect.poll(() => call(backend, 'patrons', 'grace').read('count')).toBe(11);
   expect(await call(backend, 'claims', 'mail').read('read')).toBe('');
   expect(await openBill(town, 'pending').status()).toBeUndefined();
@@ -168,7 +174,7 @@ for (const { email, error } of CLEANUPS)
       ).toBe(error);
       expect(output.includes(`claims/${email}`), 'whether the claim stays').toBe(error !== undefined);
       const failedCleanups = error ? [{ key: 'ada' }] : [];
-      expect(await town.admin.erase(ADA)).toMatchObject({ entities: [], failedCleanups });
+      expect(await new Eraser(town.admin, ADA).erase()).toMatchObject({ entities: [], failedCleanups });
 
       await town.untilUploaded();
       const { erasures, start } = await town.restore('earlier', moment);

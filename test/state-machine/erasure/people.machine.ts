@@ -1,16 +1,5 @@
-import {
-  cmd,
-  event,
-  index,
-  qry,
-  signal,
-  StateMachine,
-  type Steps,
-  sub,
-  table,
-  Workflow,
-  workflow,
-} from 'decoraft';
+import { cmd, event, index, qry, StateMachine, sub, table } from 'decoraft';
+import { signal, type Steps, Workflow, workflow } from 'decoraft/workflows';
 
 const DAY_MS = 86_400_000;
 

@@ -1,4 +1,5 @@
 import { Secret } from 'decoraft';
+import { Eraser } from 'decoraft/features/erasure';
 import { entities } from 'decoraft/server';
 import { expect, it } from 'vitest';
 import { createCode } from './code.js';
@@ -18,7 +19,7 @@ it('lists an entity that a user has enlarged through ref.asSystem, and says whic
   await grace.run('bookIn', 'same-size', 'ada');
   for (const key of ['larger', 'same-size']) await ada.run('bookIn', key, 'ada');
 
-  const { shared, unknown } = await town.admin.findData({ principal: 'ada' });
+  const { shared, unknown } = await new Eraser(town.admin, { principal: 'ada' }).find();
   expect(shared.map(({ key }) => key)).toEqual(['larger']);
   expect(unknown.join()).toContain('without making them larger');
 });
@@ -27,8 +28,8 @@ it('an export masks the secrets in fields with a cycle', async () => {
   const { admin, backend } = await start();
   await call(backend, 'households', 'flat').run('addRing', new Secret('door-code'));
   const read = async (revealsSecrets: boolean): Promise<string> => {
-    const { value } = await admin
-      .exportData({ machine: 'households', key: 'flat' }, { revealsSecrets })
+    const { value } = await new Eraser(admin, { machine: 'households', key: 'flat' })
+      .export({ revealsSecrets })
       .next();
     return atob(value.data.encodedFields);
   };

@@ -3,6 +3,7 @@ import { entities } from 'decoraft/server';
 import { expect, it } from 'vitest';
 import { Arena } from '../../rpc/limits/arena.js';
 import { Pool } from '../../rpc/limits/generated/operations.js';
+import { toEntry } from '../../support/replicas.js';
 import { createClubs } from './code.js';
 import { BillClient } from './generated/bill.client.js';
 import { ClubClient } from './generated/club.client.js';
@@ -78,7 +79,9 @@ it('a user who fills her quotas does not stop a shared clock, even before its fi
   await cluster.during(clubs.get('solo').join('eve', 'card'));
   await cluster.during(clubs.get('solo').open(99, 1, 'timer'));
   const { proposer } = leader.groupStatus.node!;
-  await cluster.during(proposer.proposeOwn({ kind: 'pause', isPaused: true, machine: 'bills' }));
+  await cluster.during(
+    proposer.proposeOwn(toEntry({ kind: 'pauses.set', isPaused: true, machine: 'bills' })),
+  );
   await cluster.pass(7_000, 50);
   expect(leader.replica.quotas.getUsed('eve', 'messages')).toBe(8);
   expect((await cluster.during(chess.read())).actors).toEqual(['eve', CLUB, CLUB]);
@@ -113,7 +116,9 @@ it('the clocks of an erased user continue without her ID', async () => {
   const targets = { principals: ['lovelace'], entities: [], shared, fingerprints: [] };
   const { proposer } = leader.groupStatus.node!;
   await cluster.during(
-    proposer.proposeOwn({ kind: 'erase', ...targets, timeMs: 0, keepsParents: false, replyGraceMs: 0 }),
+    proposer.proposeOwn(
+      toEntry({ kind: 'erasure.erase', ...targets, timeMs: 0, keepsParents: false, replyGraceMs: 0 }),
+    ),
   );
   await cluster.pass(3_000, 50);
   expect(listAccounts()).not.toContain('lovelace');

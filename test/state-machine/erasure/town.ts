@@ -2,9 +2,10 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { type Cluster, connect, NamedSubscription } from 'decoraft/client';
+import { PAUSE_SERVICE, PauseServiceClient } from 'decoraft/features/pauses';
 import { noopLogger } from 'decoraft/internal/base';
 import { KEYS_NAME, machineId, ONCE, toKeyedArguments } from 'decoraft/internal/protocol';
-import { openSource } from 'decoraft/internal/replay';
+import { openSource } from 'decoraft/internal/features/replay';
 import {
   ClusterAdmin,
   createSecret,
@@ -90,7 +91,7 @@ export class Town {
       events: ['onStored'],
       whenFull: 'refuse',
     }).create();
-    await this.admin.pause('paused');
+    await new PauseServiceClient(this.admin, PAUSE_SERVICE).pause('paused');
   }
 
   get replicas() {

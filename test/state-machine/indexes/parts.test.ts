@@ -1,4 +1,5 @@
 import type { StateMachine } from 'decoraft';
+import { Split } from 'decoraft/internal/features/split';
 import {
   type IndexRange,
   machineId,
@@ -8,7 +9,7 @@ import {
 } from 'decoraft/internal/protocol';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
 import { DEFAULT_QUOTAS } from 'decoraft/internal/rpc/server';
-import { Replica } from 'decoraft/internal/state-machine';
+import type { Replica } from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
 import { describe, expect, it, vi } from 'vitest';
 import { createErasure } from '../../rigs/swarm/features/erasures.js';
@@ -18,9 +19,10 @@ import { Order } from './generated/operations.js';
 import { Inverted, Ranked, type Score } from './scores.js';
 import { listEntities, readAll } from './support.js';
 import { defineMigration, defineRelease, toRollback } from '../../support/releases.js';
+import { FullReplica } from '../../support/replicas.js';
 
 function createLog(type: new () => StateMachine, parent?: GroupLog): GroupLog {
-  const replica = new Replica({ encode: encodeValue, decode: decodeValue });
+  const replica = new FullReplica({ encode: encodeValue, decode: decodeValue });
   replica.register('rooms', entities(type));
   return new GroupLog(parent ? 'chat--2' : 'chat', parent, replica);
 }
@@ -187,7 +189,7 @@ describe('during a build, the parts of a split', () => {
     parent.startSplit(child);
     for (let round = 0; round < 5; round++) parent.deliver(child);
 
-    const machines = child.replica.split.listDefinitionsToCopy();
+    const machines = child.replica.get(Split).listDefinitionsToCopy();
     child.append({ kind: 'agree-machines', onlyFirst: false, machines, replaces: machines.map(() => 3) });
     expect(describeRelease(child)).toMatchObject({ release: 2, rolledBackFrom: 3 });
     parent.finishSplit(child);
@@ -212,7 +214,7 @@ describe('during a build, the parts of a split', () => {
     for (let round = 0; round < 5; round++) parent.deliver(child);
     expect([parent, child].map((log) => describeRelease(log).release)).toEqual([2, 3]);
 
-    const machines = child.replica.split.listDefinitionsToCopy();
+    const machines = child.replica.get(Split).listDefinitionsToCopy();
     child.append({ kind: 'agree-machines', onlyFirst: false, machines, replaces: machines.map(() => 3) });
     expect(describeRelease(child).release).toBe(2);
     parent.finishSplit(child);
@@ -231,7 +233,7 @@ describe('during a build, the parts of a split', () => {
     const { child, parent } = startSplit(Endless);
     function followRoot(): number {
       parent.deliver(child);
-      const machines = child.replica.split.listDefinitionsToCopy();
+      const machines = child.replica.get(Split).listDefinitionsToCopy();
       child.append({ kind: 'agree-machines', onlyFirst: false, machines, replaces: machines.map(() => 2) });
       settle(child);
       return machines.length;
@@ -261,7 +263,7 @@ describe('during a build, the parts of a split', () => {
 
   it('keep the release for which a hand-over is in flight', () => {
     const { child, parent } = startSplit();
-    while (!parent.replica.split.hasHandedOver) parent.deliver(child);
+    while (!parent.replica.get(Split).hasHandedOver) parent.deliver(child);
     deploy(child, Inverted);
     parent.finishSplit(child);
     expect(read(parent, child)).toEqual(keys);
@@ -270,7 +272,7 @@ describe('during a build, the parts of a split', () => {
 
 it('a cancelled release does not hide the deployment of another application from a rollback', () => {
   function createReplica(type: typeof Score, ...names: string[]): Replica {
-    const replica = new Replica({ encode: encodeValue, decode: decodeValue });
+    const replica = new FullReplica({ encode: encodeValue, decode: decodeValue });
     for (const name of names) replica.register(name, entities(type));
     return replica;
   }

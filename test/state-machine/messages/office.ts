@@ -9,16 +9,18 @@ import {
   type SessionId,
 } from 'decoraft/internal/protocol';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
-import { type Applied, CacheBudget, Replica } from 'decoraft/internal/state-machine';
+import type { Replica } from 'decoraft/internal/state-machine';
+import { type Applied, CacheBudget } from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
 import { expect } from 'vitest';
 import { createCall } from '../split/group-log.js';
 import { listVersions } from '../../support/releases.js';
+import { FullReplica, toEntry } from '../../support/replicas.js';
 import { Box } from './generated/operations.js';
 import { NewBox } from './new-box.js';
 
 export function createReplica(cacheBytes: number): Replica {
-  const replica = new Replica(
+  const replica = new FullReplica(
     { encode: encodeValue, decode: decodeValue },
     { cache: new CacheBudget(cacheBytes) },
   );
@@ -74,7 +76,7 @@ export class Office {
   }
 
   setPaused(isPaused: boolean, machine?: string): unknown {
-    return unwrap(this.#append({ kind: 'pause', isPaused, machine }).outcome);
+    return unwrap(this.#append(toEntry({ kind: 'pauses.set', isPaused, machine })).outcome);
   }
 
   /** Appends the entries that a leader would, and returns their number. */

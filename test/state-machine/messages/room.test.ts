@@ -7,9 +7,10 @@ import {
 } from 'decoraft/internal/protocol';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
 import { DEFAULT_QUOTAS } from 'decoraft/internal/rpc/server';
-import { Replica } from 'decoraft/internal/state-machine';
+import type { Replica } from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
 import { describe, expect, it } from 'vitest';
+import { FullReplica } from '../../support/replicas.js';
 import { createCall, GroupLog } from '../split/group-log.js';
 import { Depot } from './generated/operations.js';
 
@@ -169,7 +170,7 @@ function createUser(quotas: Partial<StoredQuotas>): LoggedPrincipal {
 }
 
 function createReplica(): Replica {
-  const replica = new Replica({ encode: encodeValue, decode: decodeValue });
+  const replica = new FullReplica({ encode: encodeValue, decode: decodeValue });
   replica.register('depots', entities(Depot));
   return replica;
 }

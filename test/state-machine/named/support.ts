@@ -7,7 +7,7 @@ import {
   NamedSubscription,
 } from 'decoraft/client';
 import type { WhenFull } from 'decoraft/internal/client';
-import type { GroupLimits } from 'decoraft/internal/server';
+import type { GroupLimits } from 'decoraft/internal/protocol';
 import { entities } from 'decoraft/server';
 import { onTestFinished } from 'vitest';
 import { defineUncompiled } from '../../support/releases.js';

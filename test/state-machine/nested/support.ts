@@ -9,8 +9,10 @@ import {
   type SessionId,
 } from 'decoraft/internal/protocol';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
-import { type LogEntry, Replica, type ReplicaOptions } from 'decoraft/internal/state-machine';
+import type { Replica } from 'decoraft/internal/state-machine';
+import { type LogEntry, type ReplicaOptions } from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
+import { FullReplica } from '../../support/replicas.js';
 import { createCall } from '../split/group-log.js';
 import { Member, Office, Purse, Sheet, Team } from './generated/operations.js';
 
@@ -26,7 +28,7 @@ export const createOffice = () => ({ office: new Office(), ...createEntities() }
 export const toUser = (id: string): Principal => ({ id, roles: [] });
 
 export function createReplica(machines: Record<string, StateMachine>, options: ReplicaOptions = {}): Replica {
-  const replica = new Replica({ encode: encodeValue, decode: decodeValue }, options);
+  const replica = new FullReplica({ encode: encodeValue, decode: decodeValue }, options);
   for (const [name, machine] of Object.entries(machines)) replica.register(name, machine);
   return replica;
 }

@@ -1,6 +1,8 @@
 import { operationId, toEditCall, toInternalCall } from 'decoraft/internal/protocol';
 import { ClusterAdmin, entities } from 'decoraft/server';
 import { join } from 'node:path';
+import { PAUSE_SERVICE, PauseServiceClient } from 'decoraft/features/pauses';
+import { Pauses } from 'decoraft/internal/features/pauses';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { Workspace } from '../../../packages/cli/test/command.js';
 import { BoxClient } from '../messages/generated/box.client.js';
@@ -51,7 +53,9 @@ it('only an administrator edits, calls and pauses, and the logs have the name', 
     for (const each of [edit, call])
       await expect(client.command(each, PATIENT)).rejects.toThrow('PermissionDenied');
     const admin = new ClusterAdmin({ addresses: Object.values(cluster.peers), token: other });
-    await expect(admin.pause().finally(() => admin.close())).rejects.toThrow('PermissionDenied');
+    await expect(
+      new PauseServiceClient(admin, PAUSE_SERVICE).pause().finally(() => admin.close()),
+    ).rejects.toThrow('PermissionDenied');
   }
   const { client } = await cluster.connect({ token });
   await client.command(edit, PATIENT);
@@ -75,7 +79,7 @@ it('pauses a split group, and restores it paused', async () => {
   expect(await decoraft('machine pause boxes')).toContain(
     '0: Paused until `decoraft machine resume`: boxes.',
   );
-  expect(node.groups.get('main--2')!.replica.pauses.names).toEqual(['boxes']);
+  expect(node.groups.get('main--2')!.replica.get(Pauses).names).toEqual(['boxes']);
   expect(await decoraft('status')).toContain('boxes is paused; run `decoraft machine resume boxes`');
   expect(await decoraft('machine resume boxes')).toContain('0: Resumed boxes.');
   await node.close();

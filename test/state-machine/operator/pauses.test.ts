@@ -1,7 +1,9 @@
 import { concatBytes } from 'decoraft/internal/base';
-import { pauseSnapshot, removeSessions } from 'decoraft/internal/state-machine';
+import { Pauses, pauseSnapshot } from 'decoraft/internal/features/pauses';
+import { removeSessions } from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
 import { expect, it, onTestFinished, vi } from 'vitest';
+import { toEntry } from '../../support/replicas.js';
 import { BoxClient } from '../messages/generated/box.client.js';
 import { Box } from '../messages/generated/operations.js';
 import { Office } from '../messages/office.js';
@@ -70,7 +72,7 @@ it('an order that was on its way at the time of the backup does not resume a res
   const root = new GroupLog();
   const part = root.startSplit();
   root.finishSplit(part);
-  root.append({ kind: 'pause', isPaused: false, machine: undefined });
+  root.append(toEntry({ kind: 'pauses.set', isPaused: false, machine: undefined }));
   for (const { replica } of [root, part]) {
     const { appliedIndex, sections } = replica;
     const chunks = removeSessions(replica.view().chunks(), appliedIndex, sections, (head) =>
@@ -79,20 +81,21 @@ it('an order that was on its way at the time of the backup does not resume a res
     replica.restore(concatBytes(await collect(chunks)));
   }
   root.deliver(part);
-  expect(part.replica.pauses.names).toEqual(['rooms']);
-  root.append({ kind: 'pause', isPaused: false, machine: undefined });
+  expect(part.replica.get(Pauses).names).toEqual(['rooms']);
+  root.append(toEntry({ kind: 'pauses.set', isPaused: false, machine: undefined }));
   root.deliver(part);
-  expect(part.replica.pauses.names).toEqual([]);
+  expect(part.replica.get(Pauses).names).toEqual([]);
 });
 
 it('a part does not resume a paused machine on the way to its removal', () => {
   const root = new GroupLog();
   const part = root.startSplit();
   root.finishSplit(part);
-  root.append({ kind: 'pause', isPaused: true, machine: 'rooms' });
+  root.append(toEntry({ kind: 'pauses.set', isPaused: true, machine: 'rooms' }));
   root.deliver(part);
   root.append({ kind: 'remove-machine', name: 'rooms' });
-  const { features, pauses } = part.replica;
+  const { features } = part.replica;
+  const pauses = part.replica.get(Pauses);
   while (pauses.pausable.includes('rooms')) {
     expect(pauses.names).toEqual(['rooms']);
     root.deliver(part, 'state', 1);
@@ -122,7 +125,7 @@ it('a paused workflow calls no service, also on the next leader, and a call in f
   // The entry of this pause precedes that of the call's outcome.
   const { proposer, replica } = cluster.getLeader('main');
   vi.spyOn(gateway.attempts, 'push').mockImplementationOnce(() => {
-    void proposer.proposeOwn({ kind: 'pause', isPaused: true, machine: 'purchases' });
+    void proposer.proposeOwn(toEntry({ kind: 'pauses.set', isPaused: true, machine: 'purchases' }));
     return 0;
   });
   results.push(purchases.get('2').run('main', 'A2', 'visa'));

@@ -1,6 +1,5 @@
 import { cmd } from 'decoraft';
-import { encodeProposal, GROUP_METHOD, groupServiceName } from 'decoraft/internal/protocol';
-import { methodId, openChannel, serviceId } from 'decoraft/internal/rpc';
+import { PAUSE_SERVICE, PauseServiceClient } from 'decoraft/internal/features/pauses';
 import { Box } from '../messages/generated/operations.js';
 import type { SplitCluster } from '../split/support.js';
 import { defineRelease } from '../../support/releases.js';
@@ -30,10 +29,6 @@ export async function setPaused(cluster: SplitCluster, group: string, isPaused: 
   await cluster.until('the group has a leader', () =>
     cluster.replicas(group).some(({ isLeader }) => isLeader),
   );
-  const channel = await cluster.during(
-    openChannel(cluster.getLeader(group).address, { transport: cluster.network, clock: cluster.clock }),
-  );
-  const payload = encodeProposal({ kind: 'pause', isPaused, machine: undefined });
-  const call = channel.call(serviceId(groupServiceName(group)), methodId(GROUP_METHOD.pause), payload);
-  await cluster.during(call.finally(() => channel.close()));
+  const { leaders } = cluster.replicas(group).find(({ isLeader }) => isLeader)!.groupStatus;
+  await cluster.during(new PauseServiceClient(leaders, PAUSE_SERVICE)[isPaused ? 'pause' : 'resume']());
 }

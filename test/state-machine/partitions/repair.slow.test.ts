@@ -2,7 +2,7 @@ import { pathToFileURL } from 'node:url';
 import { connect } from 'decoraft/client';
 import { noopLogger } from 'decoraft/internal/base';
 import { machineId } from 'decoraft/internal/protocol';
-import { openSource } from 'decoraft/internal/replay';
+import { openSource } from 'decoraft/internal/features/replay';
 import { entities, startNode } from 'decoraft/server';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { Workspace } from '../../../packages/cli/test/command.js';

@@ -1,8 +1,9 @@
 import type { Cluster, DecoraftError } from 'decoraft/client';
+import { Split } from 'decoraft/internal/features/split';
 import type { RaftService } from 'decoraft/parts';
 import { entities } from 'decoraft/server';
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { ClusterView } from '../../../packages/decoraft/src/server/placement/cluster-view.js';
+import { ClusterView } from '../../../packages/decoraft/src/features/placement/node/cluster-view.js';
 import { findKeys, SplitCluster } from '../split/support.js';
 import { FolderClient } from './generated/folder.client.js';
 import type { Folder } from './generated/operations.js';
@@ -29,7 +30,7 @@ const getFolders = (client: Cluster) => FolderClient.entities(client, 'folders',
 /** Lets all deliveries to the part with a key fail. Returns a function that ends this. */
 function cutOff(key: string): () => void {
   const holds = ({ group, replica }: RaftService) =>
-    group.startsWith('chat') && replica.split.holdsPartition(key);
+    group.startsWith('chat') && replica.get(Split).holdsPartition(key);
   const { group: target } = cluster.listReplicas().find(holds)!;
   const { callLeader } = ClusterView.prototype;
   const spy = vi.spyOn(ClusterView.prototype, 'callLeader');

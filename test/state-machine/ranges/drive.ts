@@ -1,8 +1,10 @@
 import type { LoggedPrincipal } from 'decoraft/internal/base';
+import { Split } from 'decoraft/internal/features/split';
 import { machineId, type MessageSelection, operationId, OPERATOR_MACHINE } from 'decoraft/internal/protocol';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
-import { Replica } from 'decoraft/internal/state-machine';
+import type { Replica } from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
+import { FullReplica, toEntry } from '../../support/replicas.js';
 import { createCall, GroupLog } from '../split/group-log.js';
 import type { Folder } from './generated/operations.js';
 import { FirstFolder } from './releases.js';
@@ -10,7 +12,7 @@ import { FirstFolder } from './releases.js';
 const FOLDERS = machineId('folders');
 
 export function createReplica(type: typeof Folder = FirstFolder): Replica {
-  const replica = new Replica({ encode: encodeValue, decode: decodeValue });
+  const replica = new FullReplica({ encode: encodeValue, decode: decodeValue });
   replica.register('folders', entities(type));
   return replica;
 }
@@ -38,7 +40,7 @@ export class Drive {
       replica.entities.stores
         .get(FOLDERS)!
         .listStored('', Infinity)
-        .filter((key) => replica.split.holds(FOLDERS, key)),
+        .filter((key) => replica.get(Split).holds(FOLDERS, key)),
     );
   }
 
@@ -90,14 +92,16 @@ export class Drive {
   erase(keys: readonly string[]): void {
     const targets = { entities: keys.map((key) => ({ machine: FOLDERS, key })), shared: [], principals: [] };
     for (const part of this.parts)
-      part.append({
-        kind: 'erase',
-        ...targets,
-        fingerprints: [],
-        timeMs: 0,
-        keepsParents: false,
-        replyGraceMs: 0,
-      });
+      part.append(
+        toEntry({
+          kind: 'erasure.erase',
+          ...targets,
+          fingerprints: [],
+          timeMs: 0,
+          keepsParents: false,
+          replyGraceMs: 0,
+        }),
+      );
   }
 
   /** Returns the messages of all parts as their snapshots store them. */
@@ -124,7 +128,7 @@ export class Drive {
   settle(): void {
     const isBusy = ({ clockMs, replica }: GroupLog): boolean =>
       replica.nextDueMs <= clockMs + 100 ||
-      replica.quotas.urgent.size + replica.split.getOutgoing().count > 0;
+      replica.quotas.urgent.size + replica.get(Split).getOutgoing().count > 0;
     for (let left = 5_000; this.parts.some(isBusy); left--) {
       if (left === 0) throw new Error('the work does not end');
       this.round();
@@ -135,8 +139,8 @@ export class Drive {
   split(): void {
     const parent = this.parts.at(-1)!;
     const child = new GroupLog(`main--${this.parts.length + 1}`, parent, createReplica(this.#type));
-    const { from, to } = parent.replica.split.state;
-    parent.append({ kind: 'split', group: child.name, from: (from + to) / 2 });
+    const { from, to } = parent.replica.get(Split).state;
+    parent.append(toEntry({ kind: 'split.start', group: child.name, from: (from + to) / 2 }));
     parent.finishSplit(child);
     this.parts.push(child);
   }
@@ -149,12 +153,12 @@ export class Drive {
   }
 
   #findHolder(key: string): GroupLog {
-    return this.parts.find(({ replica }) => replica.split.holds(FOLDERS, key))!;
+    return this.parts.find(({ replica }) => replica.get(Split).holds(FOLDERS, key))!;
   }
 
   #deliver(lane: 'messages' | 'state'): void {
     for (const from of this.parts)
       for (const to of this.parts)
-        if (from.replica.split.findLink(to.name, lane)?.outgoing.length) from.deliver(to, lane);
+        if (from.replica.get(Split).findLink(to.name, lane)?.outgoing.length) from.deliver(to, lane);
   }
 }

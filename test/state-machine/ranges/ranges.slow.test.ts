@@ -1,10 +1,12 @@
 import { StateMachine } from 'decoraft';
 import type { LoggedPrincipal } from 'decoraft/internal/base';
+import { Split } from 'decoraft/internal/features/split';
 import { ALL_SLOTS, machineId } from 'decoraft/internal/protocol';
 import { DEFAULT_QUOTAS } from 'decoraft/internal/rpc/server';
 import { entities } from 'decoraft/server';
 import { testMachine } from 'decoraft/testing';
 import { describe, expect, it } from 'vitest';
+import { toEntry } from '../../support/replicas.js';
 import { createCall } from '../split/group-log.js';
 import { STAYS } from '../split/support.js';
 import { Drive } from './drive.js';
@@ -152,13 +154,13 @@ describe('a range', () => {
     const { drive, keys } = begin();
     const before = drive.countStamps(keys);
     const key = '{"index":"byParent","prefix":["a"]}';
-    drive.root.append({ kind: 'pause', isPaused: true, machine: 'folders' });
+    drive.root.append(toEntry({ kind: 'pauses.set', isPaused: true, machine: 'folders' }));
     drive.settle();
     expect(drive.list('running')).toMatchObject([
       { command: 'folders.stamp', args: '"x"', key, reached: before['x'] },
     ]);
     drive.resolve('discard', { state: 'running', key });
-    drive.root.append({ kind: 'pause', isPaused: false, machine: 'folders' });
+    drive.root.append(toEntry({ kind: 'pauses.set', isPaused: false, machine: 'folders' }));
     drive.settle();
     expect(drive.countStamps(keys)).toEqual(before);
   });
@@ -225,10 +227,10 @@ describe('an erasure removes a key from the cursor', () => {
     const keys = drive.fill('a', 100);
     drive.call('sender', 'stampRange', [range]);
     drive.round();
-    drive.root.append({ kind: 'pause', isPaused: true, machine: 'folders' });
+    drive.root.append(toEntry({ kind: 'pauses.set', isPaused: true, machine: 'folders' }));
     if (splits > 0) drive.split();
     eraseAtCursor(drive);
-    drive.root.append({ kind: 'pause', isPaused: false, machine: 'folders' });
+    drive.root.append(toEntry({ kind: 'pauses.set', isPaused: false, machine: 'folders' }));
     drive.settle();
     expect(drive.countStamps(keys)).toEqual({ '': 1, x: 99 });
   });
@@ -379,7 +381,7 @@ describe('in a split group', () => {
     drive.call('a', 'removeTree');
     drive.split();
     for (let round = 0; round < 20; round++) drive.root.append({ kind: 'advance-time' });
-    expect(drive.root.replica.split.getOutgoing().count).toBeLessThan(40);
+    expect(drive.root.replica.get(Split).getOutgoing().count).toBeLessThan(40);
     drive.settle();
     expect(drive.keys).toEqual([]);
   });

@@ -1,4 +1,5 @@
 import { cmd, Secret } from 'decoraft';
+import { type KeyDifference, type RepairProposal, Repairs } from 'decoraft/internal/features/repair';
 import {
   CALL_INTERNAL,
   encodeProposal,
@@ -8,16 +9,14 @@ import {
   machineId,
   operationId,
   OPERATOR_MACHINE,
-  type RepairProposal,
 } from 'decoraft/internal/protocol';
-import type { KeyDifference } from 'decoraft/internal/replay';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
+import type { Replica } from 'decoraft/internal/state-machine';
 import {
   defineOperations,
   encodeImportedData,
   getDefinition,
   type LogEntry,
-  Replica,
 } from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
 import { describe, expect, it, vi } from 'vitest';
@@ -25,6 +24,7 @@ import { addVersion, NEXT } from '../../semantics/next-version.js';
 import { createCall, GroupLog } from '../split/group-log.js';
 import { MOVES } from '../split/support.js';
 import { defineMigration, defineRelease, listVersions } from '../../support/releases.js';
+import { FullReplica, toEntry } from '../../support/replicas.js';
 import { Account, BadAccount, BadVault } from './accounts.js';
 import { findDifferences } from './find-differences.js';
 
@@ -32,7 +32,7 @@ const ACCOUNTS = machineId('accounts');
 const createMachines = (type: typeof Account) => ({ accounts: entities(type), bank: new BadVault() });
 
 function createReplica(type: typeof Account = BadAccount): Replica {
-  const replica = new Replica({ encode: encodeValue, decode: decodeValue });
+  const replica = new FullReplica({ encode: encodeValue, decode: decodeValue });
   for (const [name, machine] of Object.entries(createMachines(type))) replica.register(name, machine);
   return replica;
 }
@@ -292,16 +292,18 @@ describe('an intervention', () => {
       ),
     'repaired it': async (bank) => bank.repair(await bank.find(1)),
     'erased it': ({ log }) =>
-      log.append({
-        kind: 'erase',
-        timeMs: 0,
-        fingerprints: [],
-        entities: [{ machine: ACCOUNTS, key: 'ada' }],
-        shared: [],
-        principals: [],
-        keepsParents: false,
-        replyGraceMs: 0,
-      }),
+      log.append(
+        toEntry({
+          kind: 'erasure.erase',
+          timeMs: 0,
+          fingerprints: [],
+          entities: [{ machine: ACCOUNTS, key: 'ada' }],
+          shared: [],
+          principals: [],
+          keepsParents: false,
+          replyGraceMs: 0,
+        }),
+      ),
   };
 
   it.each(Object.keys(interventions))('is a doubt on its key alone: %s', async (description) => {
@@ -329,7 +331,7 @@ describe('a repair', () => {
       const repairs = (await bank.find(1)).flatMap(({ remedy }) =>
         remedy.kind === 'repair' ? remedy.repair : [],
       );
-      const results = repairs.map((repair) => bank.replica.repairs.compare(repair, async () => {}));
+      const results = repairs.map((repair) => bank.replica.get(Repairs).compare(repair, async () => {}));
       expect(await Promise.all(results)).toEqual(['differs', 'equal']);
     },
   );

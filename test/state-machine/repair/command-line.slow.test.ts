@@ -2,9 +2,10 @@ import { readFileSync } from 'node:fs';
 import { pathToFileURL } from 'node:url';
 import { connect } from 'decoraft/client';
 import { noopLogger } from 'decoraft/internal/base';
-import { decodeProposal, machineId, type RepairProposal } from 'decoraft/internal/protocol';
-import { openSource } from 'decoraft/internal/replay';
-import { RepairClient } from 'decoraft/internal/server';
+import { RepairClient, type RepairProposal } from 'decoraft/internal/features/repair';
+import { decodeProposal, machineId } from 'decoraft/internal/protocol';
+import { openSource } from 'decoraft/internal/features/replay';
+import { Split } from 'decoraft/internal/features/split';
 import { createSecret, createToken, entities, startNode } from 'decoraft/server';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { Workspace } from '../../../packages/cli/test/command.js';
@@ -124,7 +125,9 @@ it('an operator lists the victims of a release, and repairs them after a split a
     reason: expect.stringContaining('another state than the plan shows'),
   });
   expect(await decoraft('history repair manual.json --force --with-results')).toMatch(/^0: Repaired/);
-  const [part] = [...node.groups].find(([, { replica }]) => replica.split.holdsPartition(STAYS)) ?? ['main'];
+  const [part] = [...node.groups].find(([, { replica }]) => replica.get(Split).holdsPartition(STAYS)) ?? [
+    'main',
+  ];
   const startMs = performance.now();
   await operator.whileHeld(part, () => account(STAYS).run('deposit', 2));
   expect(performance.now() - startMs).toBeGreaterThan(990);

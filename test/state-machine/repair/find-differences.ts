@@ -2,9 +2,11 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { StateMachine } from 'decoraft';
+import type { CandidateOptions, KeyDifference } from 'decoraft/internal/features/repair';
 import type { Entry } from 'decoraft/internal/raft';
-import { type Chain, type KeyDifference, toProgram } from 'decoraft/internal/replay';
-import type { CandidateOptions, LogEntry } from 'decoraft/internal/state-machine';
+import type { Chain } from 'decoraft/internal/features/replay';
+import { toProgram } from 'decoraft/internal/node';
+import type { LogEntry } from 'decoraft/internal/state-machine';
 import { onTestFinished } from 'vitest';
 
 interface Search extends CandidateOptions {

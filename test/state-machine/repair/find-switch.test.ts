@@ -3,7 +3,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { encodeProposal, encodeTimestampedProposal } from 'decoraft/internal/protocol';
 import type { Entry } from 'decoraft/internal/raft';
-import { type Chain, findSwitch, Replay } from 'decoraft/internal/replay';
+import { type Chain, findSwitch, Replay } from 'decoraft/internal/features/replay';
+import { FEATURE_STATES } from 'decoraft/internal/node';
 import { entities, renamed } from 'decoraft/server';
 import { expect, it, onTestFinished } from 'vitest';
 import { createReplica } from '../upgrades/chat-builds.js';
@@ -15,6 +16,7 @@ async function useReplay(chain: Chain, work: (replay: Replay) => Promise<number>
   const scratchDirectory = mkdtempSync(join(tmpdir(), 'decoraft-switch-'));
   onTestFinished(() => rmSync(scratchDirectory, { recursive: true, force: true }));
   const replay = await Replay.open({
+    features: FEATURE_STATES,
     chain,
     scratchDirectory,
     machines: createRenamed(),

@@ -1,21 +1,24 @@
-import { encodeProposal, machineId, MAX_LINKED_REPAIRS } from 'decoraft/internal/protocol';
-import type { RepairClient } from 'decoraft/internal/server';
+import { MAX_LINKED_REPAIRS, type RepairClient } from 'decoraft/internal/features/repair';
+import { encodeProposal, machineId } from 'decoraft/internal/protocol';
 import { expect, it, vi } from 'vitest';
 import { GroupRepair } from '../../../packages/cli/src/history/repair/group-repair.js';
 import type { Victim } from '../../../packages/cli/src/history/repair/plan.js';
+import { toEntry } from '../../support/replicas.js';
 
 function createVictim(key: string, edit: Partial<Victim> = {}): Victim {
-  const repair = encodeProposal({
-    kind: 'repair',
-    machine: machineId('accounts'),
-    key,
-    changedAt: 1,
-    sinceMs: 1,
-    record: new Uint8Array(),
-    clearsTables: false,
-    rows: [],
-    operator: '',
-  });
+  const repair = encodeProposal(
+    toEntry({
+      kind: 'repair.entity',
+      machine: machineId('accounts'),
+      key,
+      changedAt: 1,
+      sinceMs: 1,
+      record: new Uint8Array(),
+      clearsTables: false,
+      rows: [],
+      operator: '',
+    }),
+  );
   const encoded = Buffer.from(repair).toString('base64');
   const shared = { part: 'main', difference: [], hasOtherResults: false, linkedSet: 'ada' };
   return { ...shared, name: key, repair: encoded, ...edit };
@@ -29,7 +32,7 @@ async function apply(victims: readonly Victim[]) {
   const group = new GroupRepair(options as unknown as ConstructorParameters<typeof GroupRepair>[0]);
   await group.apply();
   const entries = repair.mock.calls.map(([, proposal]) =>
-    (proposal.kind === 'repair' ? [proposal] : proposal.repairs).map(({ key }) => key),
+    (proposal.kind === 'repair.entity' ? [proposal] : proposal.repairs).map(({ key }) => key),
   );
   const reasons = [...group.results.values()].flatMap(({ result }) =>
     result.kind === 'refused' ? result.reason : [],

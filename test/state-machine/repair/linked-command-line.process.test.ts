@@ -1,7 +1,7 @@
 /** A wrong fee in a transfer, with real releases, a node process and the command line. */
 import { pathToFileURL } from 'node:url';
 import { connect } from 'decoraft/client';
-import { openSource } from 'decoraft/internal/replay';
+import { openSource } from 'decoraft/internal/features/replay';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { Project } from '../../project/project.js';
 import { freePeers, NodeProcess, until } from '../../support/node-process.js';

@@ -1,9 +1,10 @@
-import { machineId, type RepairProposal } from 'decoraft/internal/protocol';
-import type { KeyDifference } from 'decoraft/internal/replay';
+import type { KeyDifference, RepairProposal } from 'decoraft/internal/features/repair';
+import { machineId } from 'decoraft/internal/protocol';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
-import { type LogEntry, Replica } from 'decoraft/internal/state-machine';
+import type { LogEntry } from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
 import { describe, expect, it, vi } from 'vitest';
+import { FullReplica, toEntry } from '../../support/replicas.js';
 import { createCall, GroupLog } from '../split/group-log.js';
 import { findDifferences } from './find-differences.js';
 import { type Account, BadAccount, BadTreasury } from './linked-accounts.js';
@@ -14,7 +15,7 @@ const createMachines = () => ({ accounts: entities(BadAccount), treasury: new Ba
 
 /** A group that runs the bad release, and keeps its log. Ada and Eve begin with 100 cents. */
 class Bank {
-  readonly replica = new Replica({ encode: encodeValue, decode: decodeValue });
+  readonly replica = new FullReplica({ encode: encodeValue, decode: decodeValue });
   readonly log: GroupLog;
   /** The last entry before the damage. */
   start: number;
@@ -70,7 +71,7 @@ class Bank {
       if (remedy.kind !== 'repair') throw new Error(`${key} has the remedy ${JSON.stringify(remedy)}`);
       return { ...remedy.repair, ...edit };
     });
-    return decodeValue(this.log.append({ kind: 'linked-repair', repairs }).value);
+    return decodeValue(this.log.append(toEntry({ kind: 'repair.linked', repairs })).value);
   }
 
   #query(method: string, ...args: unknown[]): unknown {

@@ -1,7 +1,9 @@
+import { Split } from 'decoraft/internal/features/split';
 import { encodeValue } from 'decoraft/internal/rpc';
 import { findGrowth } from 'decoraft/internal/state-machine';
 import { describe, expect, it } from 'vitest';
-import { planSplit } from '../../../packages/decoraft/dist/placement/splits.js';
+import { planSplit } from '../../../packages/decoraft/dist/features/placement/splits.js';
+import { toEntry } from '../../support/replicas.js';
 import { createCall, createReplica, GroupLog } from './group-log.js';
 import { findKeys, MOVES, STAYS } from './support.js';
 
@@ -33,7 +35,7 @@ describe('a split', () => {
   it('moves a pending message with the hand-over, and runs it only after the entry that sets the time of the parent', () => {
     const parent = new GroupLog();
     const child = parent.startSplit();
-    while (!parent.replica.split.hasHandedOver) {
+    while (!parent.replica.get(Split).hasHandedOver) {
       const origin = {
         sender: 'rooms/a',
         principal: undefined,
@@ -66,11 +68,14 @@ describe('a split', () => {
     const parent = new GroupLog();
     const child = parent.startSplit();
     const [newest] = child.replica.machines.registered();
-    while (!parent.replica.split.hasHandedOver) parent.deliver(child);
-    expect([child.replica.split.isReady, child.replica.split.mayActivate(newest!)]).toEqual([false, false]);
+    while (!parent.replica.get(Split).hasHandedOver) parent.deliver(child);
+    expect([child.replica.get(Split).isReady, child.replica.get(Split).mayActivate(newest!)]).toEqual([
+      false,
+      false,
+    ]);
     parent.activate(2);
     parent.finishSplit(child);
-    expect(child.replica.split.mayActivate(newest!)).toBe(true);
+    expect(child.replica.get(Split).mayActivate(newest!)).toBe(true);
   });
 
   it('moves no subscription ahead of its session', () => {
@@ -80,7 +85,7 @@ describe('a split', () => {
     parent.deliver(child);
     // The queue is full, so the child misses this session.
     parent.subscribe(parent.open(), MOVES);
-    while (!child.replica.split.isReady) {
+    while (!child.replica.get(Split).isReady) {
       parent.deliver(child, 'state', 1);
       createReplica().restore(child.replica.snapshot());
     }
@@ -92,7 +97,7 @@ describe('a split', () => {
     const session = parent.open();
     parent.subscribe(session, MOVES);
     const child = parent.startSplit();
-    while (parent.replica.split.state.copy) parent.deliver(child);
+    while (parent.replica.get(Split).state.copy) parent.deliver(child);
     child.append({ kind: 'expire-sessions', sessions: [session] });
     parent.finishSplit(child);
     createReplica().restore(child.replica.snapshot());
@@ -105,7 +110,7 @@ describe('a split', () => {
     parent.command(session, createCall('enter', [MOVES]));
     parent.subscribe(parent.open(), MOVES);
     const child = parent.startSplit();
-    while (parent.replica.split.state.copy) parent.deliver(child);
+    while (parent.replica.get(Split).state.copy) parent.deliver(child);
     child.append({ kind: 'expire-sessions', sessions: [session] });
     parent.finishSplit(child);
     child.append({ kind: 'advance-time' });
@@ -120,7 +125,8 @@ describe('a split', () => {
     child.activate(2);
     for (let step = 0; step < 3; step++) parent.deliver(child);
     parent.command(session, createCall('post', [MOVES, 'a'.repeat(2 ** 20)]));
-    const { entities, split } = parent.replica;
+    const { entities } = parent.replica;
+    const split = parent.replica.get(Split);
     const [store] = entities.stores.values();
     const record = store!.readRecord(MOVES);
     for (const key of findKeys(70, 1)) {
@@ -128,8 +134,8 @@ describe('a split', () => {
       store!.replace(key, record);
     }
     const confirm = () => {
-      const receipt = { through: split.state.lastNumber, tables: parent.replica.split.tables };
-      parent.append({ kind: 'delivered', group: child.name, lane: 'state', ...receipt });
+      const receipt = { through: split.state.lastNumber, tables: parent.replica.get(Split).tables };
+      parent.append(toEntry({ kind: 'split.confirm', group: child.name, lane: 'state', ...receipt }));
       return {
         mebibytes: split.findLink(child.name)!.outgoingBytes >> 20,
         isHeld: split.holdsPartition(MOVES),

@@ -1,13 +1,14 @@
 import { connect } from 'decoraft/client';
 import { noopLogger } from 'decoraft/internal/base';
 import { machineId } from 'decoraft/internal/protocol';
-import { toProgram } from 'decoraft/internal/replay';
 import type { RaftService } from 'decoraft/parts';
 import { restoreBackup, type RestoreOptions, startNode } from 'decoraft/server';
 import { mkdtemp } from 'node:fs/promises';
+import { Split } from 'decoraft/internal/features/split';
+import { toProgram } from 'decoraft/internal/node';
 import { describe, expect, it } from 'vitest';
 import { Workspace } from '../../../packages/cli/test/command.js';
-import { createSplitState } from '../../../packages/decoraft/dist/state-machine/features/split/split-state.js';
+import { createSplitState } from '../../../packages/decoraft/dist/features/split/split-state.js';
 import { Bucket } from '../../server/backup/bucket.js';
 import { RoomClient } from '../entities/generated/room.client.js';
 import { PATIENT } from '../../rpc/security/secure-cluster.js';
@@ -37,7 +38,7 @@ async function record(root: string, keys: readonly string[]) {
   await cluster.until('the split has finished', () => {
     const phases = [root, `${root}--2`, `${root}--3`].map((group) => {
       const leader = cluster.replicas(group).find(({ isLeader }) => isLeader);
-      const { children, copy } = leader ? leader.replica.split.state : createSplitState();
+      const { children, copy } = leader ? leader.replica.get(Split).state : createSplitState();
       const hasBackup = bucket.keys(new RegExp(`^${group}/.*snapshot$`)).length > 0;
       return { hasBackup, isCopying: !!copy?.hasBegun, children };
     });

@@ -1,4 +1,5 @@
 import { NamedSubscription } from 'decoraft/client';
+import { Split } from 'decoraft/internal/features/split';
 import { afterEach, describe, expect, it } from 'vitest';
 import { count, getRooms, MOVES, SplitCluster, STAYS } from './support.js';
 
@@ -115,7 +116,7 @@ describe('while a child is down', () => {
     await cluster.during(guest.chat.close());
     const late = await cluster.connectToRooms();
     await cluster.during(late.rooms.get(STAYS).enter());
-    expect(cluster.getReplica('chat').split.findLink('chat--2')!.outgoing).toHaveLength(8);
+    expect(cluster.getReplica('chat').get(Split).findLink('chat--2')!.outgoing).toHaveLength(8);
 
     await cluster.startAll(down.join(''));
     await cluster.during(late.rooms.get(MOVES).enter());

@@ -1,4 +1,5 @@
 import { type Principal, stableHash } from 'decoraft/internal/base';
+import { Split } from 'decoraft/internal/features/split';
 import {
   type Call,
   encodeProposal,
@@ -12,11 +13,13 @@ import {
   SLOT_COUNT,
 } from 'decoraft/internal/protocol';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
-import { type Applied, CacheBudget, Replica } from 'decoraft/internal/state-machine';
-import { createChildSnapshot } from 'decoraft/internal/state-machine/features/split';
+import type { Replica } from 'decoraft/internal/state-machine';
+import { type Applied, CacheBudget } from 'decoraft/internal/state-machine';
+import { createChildSnapshot } from 'decoraft/internal/features/split';
 import { entities } from 'decoraft/server';
 import { Room } from '../entities/generated/operations.js';
 import { defineMigration, listVersions } from '../../support/releases.js';
+import { FullReplica, toEntry } from '../../support/replicas.js';
 
 class NewRoom extends Room {
   static override readonly commandsThatAddData = ['post'];
@@ -30,7 +33,7 @@ defineMigration(NewRoom, Room);
 
 /** Returns a replica that can run both versions of the rooms. */
 export function createReplica(cacheBytes?: number): Replica {
-  const replica = new Replica(
+  const replica = new FullReplica(
     { encode: encodeValue, decode: decodeValue },
     { cache: new CacheBudget(cacheBytes) },
   );
@@ -88,22 +91,22 @@ export class GroupLog {
 
   /** Begins to copy the upper half of the slots. */
   startSplit(child = new GroupLog('chat--2', this)): GroupLog {
-    this.append({ kind: 'split', group: child.name, from: SLOT_COUNT / 2 });
+    this.append(toEntry({ kind: 'split.start', group: child.name, from: SLOT_COUNT / 2 }));
     return child;
   }
 
   /** Does the work of the `Courier` once, for at most `limit` parts. */
   deliver(to: GroupLog, lane: Lane = 'state', limit = Infinity): Receipt {
-    const parts = this.replica.split.findLink(to.name, lane)!.outgoing.slice(0, limit);
+    const parts = this.replica.get(Split).findLink(to.name, lane)!.outgoing.slice(0, limit);
     const receipt = decodeValue(
-      to.append({ kind: 'deliver', group: this.name, lane, parts }).value,
+      to.append(toEntry({ kind: 'split.deliver', group: this.name, lane, parts })).value,
     ) as Receipt;
-    this.append({ kind: 'delivered', group: to.name, lane, ...receipt });
+    this.append(toEntry({ kind: 'split.confirm', group: to.name, lane, ...receipt }));
     return receipt;
   }
 
   finishSplit(child: GroupLog): void {
-    for (let left = 100; !child.replica.split.isReady; left--) {
+    for (let left = 100; !child.replica.get(Split).isReady; left--) {
       if (left === 0) throw new Error('the split does not finish');
       this.deliver(child);
     }

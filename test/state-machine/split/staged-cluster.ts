@@ -1,10 +1,11 @@
-import { decodeProposal, GROUP_METHOD, groupServiceName } from 'decoraft/internal/protocol';
+import { DELIVER_METHOD, Split } from 'decoraft/internal/features/split';
+import { decodeProposal, groupServiceName, isSplitProposal } from 'decoraft/internal/protocol';
 import { type Dialer, methodId, readFrames, serviceId } from 'decoraft/internal/rpc';
 import type { RaftService } from 'decoraft/parts';
 import { FaultyLinks } from '../../support/faulty-links.js';
 import { SplitCluster } from './support.js';
 
-const DELIVER = methodId(GROUP_METHOD.deliver);
+const DELIVER = methodId(DELIVER_METHOD);
 
 export const CHILD = 'chat--2';
 
@@ -36,7 +37,7 @@ export class StagedCluster extends SplitCluster {
   }
 
   async continueUntil(stage: Stage): Promise<void> {
-    const getStates = (group: string) => this.replicas(group).map((raft) => raft.replica.split.state);
+    const getStates = (group: string) => this.replicas(group).map((raft) => raft.replica.get(Split).state);
     if (stage === 'done') {
       this.unblock();
       await this.until(
@@ -105,7 +106,7 @@ export class StagedCluster extends SplitCluster {
     let isBlocked = false;
     readFrames(message, (frame) => {
       const proposal = frame.kind === 'call' && frame.method === DELIVER && decodeProposal(frame.payload);
-      isBlocked ||= proposal && proposal.kind === 'deliver' && this.#isBlocked(proposal.group, frame.service);
+      isBlocked ||= proposal && isSplitProposal(proposal) && this.#isBlocked(proposal.group, frame.service);
       return true;
     });
     return isBlocked;

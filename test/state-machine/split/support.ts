@@ -1,7 +1,7 @@
 import { Queues } from '@decoraft/collections';
 import type { Cluster } from 'decoraft/client';
+import type { NodeDescription } from 'decoraft/internal/node';
 import { getSlot, machineId, SLOT_COUNT } from 'decoraft/internal/protocol';
-import type { NodeDescription } from 'decoraft/parts';
 import { entities } from 'decoraft/server';
 import { RoomClient } from '../entities/generated/room.client.js';
 import { Account, Room } from '../entities/generated/operations.js';

@@ -1,5 +1,5 @@
-import { CONSOLE_SERVICE } from 'decoraft/internal/server';
 import { NamedSubscription, skipNamedEvent } from 'decoraft/client';
+import { CONSOLE_SERVICE } from 'decoraft/internal/features/console';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
 import { afterAll, beforeAll, expect, it, vi } from 'vitest';
 import { run } from '../../../packages/cli/src/run.js';

@@ -1,7 +1,8 @@
+import { Split } from 'decoraft/internal/features/split';
 import { SLOT_COUNT } from 'decoraft/internal/protocol';
 import { expect, it, onTestFinished } from 'vitest';
 import { describePlacement } from '../../../packages/cli/src/cluster/describe-placement.js';
-import { createDataBrowser } from '../../../packages/decoraft/dist/dashboard/data-browser.js';
+import { createDataBrowser } from '../../../packages/decoraft/dist/toolkit/dashboard/data-browser.js';
 import { MOVES, SplitCluster } from './support.js';
 
 it('status counts keys for the parent until its child has received them', () => {
@@ -44,7 +45,7 @@ it('the data browser of a child that is still importing names its parent', async
     cluster
       .replicas('chat--2')
       .map((raft) => raft.groupStatus)
-      .find(({ replica: { split } }) => !split.isReady && split.state.to > 0),
+      .find((part) => !part.replica.get(Split).isReady && part.replica.get(Split).state.to > 0),
   );
   const browser = createDataBrowser(replica, cluster.clock);
   const pages = [[], ['rooms'], ['rooms', MOVES]].map(async (path) =>

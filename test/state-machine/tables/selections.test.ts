@@ -2,8 +2,7 @@
 import { Queues, ReplicatedMap, ReplicatedSet } from '@decoraft/collections';
 import { Queue, ReplicatedMapClient, ReplicatedSetClient } from '@decoraft/collections/client';
 import { getLiveQuery } from 'decoraft/client';
-import { ByteWriter } from 'decoraft/internal/base';
-import { writeMessageSelection } from 'decoraft/internal/protocol';
+import { checkMessageSelection } from 'decoraft/internal/protocol';
 import { entities } from 'decoraft/server';
 import { testMachine } from 'decoraft/testing';
 import { expect, it, onTestFinished } from 'vitest';
@@ -51,7 +50,7 @@ it('clients refuse a filter that is undefined and an unknown option, but take an
 });
 
 it.each(['from', 'to', 'command', 'key'])('a selection of messages refuses an undefined %s', (name) => {
-  expect(() => writeMessageSelection(new ByteWriter(), { state: 'failed', [name]: undefined })).toThrow(
+  expect(() => checkMessageSelection({ state: 'failed', [name]: undefined })).toThrow(
     `selection: ${name} is undefined`,
   );
 });

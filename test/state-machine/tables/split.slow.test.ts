@@ -2,8 +2,9 @@
 import { SLOT_COUNT } from 'decoraft/internal/protocol';
 import { entities } from 'decoraft/server';
 import { Readable } from 'node:stream';
+import { Split } from 'decoraft/internal/features/split';
 import { expect, it, vi } from 'vitest';
-import { MemoryDatabase } from '../../../packages/decoraft/src/rows/memory-database.js';
+import { MemoryDatabase } from '../../../packages/decoraft/src/toolkit/rows/memory-database.js';
 import { MOVES, STAYS } from '../split/support.js';
 import { TableLog, Words } from './table-log.js';
 
@@ -39,8 +40,8 @@ it(
     parent.key = MOVES;
     const child = parent.startSplit(SLOT_COUNT / 2);
     const stepBytes: number[] = [];
-    for (let step = 0; !child.replica.split.isReady; step++) {
-      for (const log of parent.replica.split.holdsPartition(MOVES) ? [parent, unsplit] : [])
+    for (let step = 0; !child.replica.get(Split).isReady; step++) {
+      for (const log of parent.replica.get(Split).holdsPartition(MOVES) ? [parent, unsplit] : [])
         log.run((self) => {
           self.add(20);
           self.words.delete(2 * step + 1);
@@ -67,17 +68,17 @@ it('a copy that starts again, as after a restore, keeps no row of its first atte
   const parent = createLog();
   const child = parent.startSplit(SLOT_COUNT / 2);
   while (child.replica.rows.bytes < 10_000) parent.deliver(child);
-  parent.replica.split.state.copy!.hasBegun = false;
+  parent.replica.get(Split).state.copy!.hasBegun = false;
   parent.run(({ words }) => words.delete(1));
   const expected = parent.read(summarize);
-  while (!child.replica.split.isReady) parent.deliver(child);
+  while (!child.replica.get(Split).isReady) parent.deliver(child);
   expect(child.read(summarize)).toEqual(expected);
 });
 
 /** Moves all keys, and returns the child. */
 function handOver(parent: TableLog): TableLog {
   const child = parent.startSplit(0);
-  while (!child.replica.split.isReady) parent.deliver(child);
+  while (!child.replica.get(Split).isReady) parent.deliver(child);
   return child;
 }
 

@@ -9,17 +9,19 @@ import {
   type SessionId,
 } from 'decoraft/internal/protocol';
 import type { LoggedPrincipal } from 'decoraft/internal/base';
+import { Split } from 'decoraft/internal/features/split';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
+import type { Replica } from 'decoraft/internal/state-machine';
 import {
   type Applied,
   defineOperations,
   findGrowth,
   isEntities,
-  Replica,
   type ReplicaOptions,
 } from 'decoraft/internal/state-machine';
-import { createChildSnapshot } from 'decoraft/internal/state-machine/features/split';
+import { createChildSnapshot } from 'decoraft/internal/features/split';
 import { expect } from 'vitest';
+import { FullReplica, toEntry } from '../../support/replicas.js';
 import { createCall } from '../split/group-log.js';
 
 const ID = machineId('things');
@@ -154,17 +156,17 @@ export class TableLog<Machine = Words> {
     child.replica.restore(createChildSnapshot('parent', 2 ** 40));
     child.activate();
     child.key = this.key;
-    this.append({ kind: 'split', group: 'child', from });
+    this.append(toEntry({ kind: 'split.start', group: 'child', from }));
     return child;
   }
 
   /** Does the work of the `Courier` once, and returns the bytes that it has carried. */
   deliver(child: TableLog<Machine>): number {
-    const parts = [...this.replica.split.findLink('child')!.outgoing];
+    const parts = [...this.replica.get(Split).findLink('child')!.outgoing];
     const receipt = unwrap(
-      child.append({ kind: 'deliver', group: 'parent', lane: 'state', parts }).outcome,
+      child.append(toEntry({ kind: 'split.deliver', group: 'parent', lane: 'state', parts })).outcome,
     ) as Receipt;
-    this.append({ kind: 'delivered', group: 'child', lane: 'state', ...receipt });
+    this.append(toEntry({ kind: 'split.confirm', group: 'child', lane: 'state', ...receipt }));
     return parts.reduce((sum, { bytes }) => sum + bytes.length, 0);
   }
 
@@ -178,7 +180,7 @@ export class TableLog<Machine = Words> {
   }
 
   #createReplica(): Replica {
-    const replica = new Replica({ encode: encodeValue, decode: decodeValue }, this.#options);
+    const replica = new FullReplica({ encode: encodeValue, decode: decodeValue }, this.#options);
     replica.register('things', this.#create());
     return replica;
   }

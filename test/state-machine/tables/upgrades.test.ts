@@ -1,4 +1,5 @@
 import { table } from 'decoraft';
+import { Split } from 'decoraft/internal/features/split';
 import { toTableIndexPart } from 'decoraft/internal/protocol';
 import { defineOperations, getDefinition } from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
@@ -413,7 +414,7 @@ it('the child of a split finishes the migration of its rows', () => {
   log.activate();
   log.settle(1);
   const child = log.startSplit(0);
-  while (!child.replica.split.isReady) log.deliver(child);
+  while (!child.replica.get(Split).isReady) log.deliver(child);
   child.settle();
   expect(child.read(listCents)).toEqual(toCents(300));
   log.settle();

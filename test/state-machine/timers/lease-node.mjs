@@ -3,7 +3,7 @@
  * [{"settings":…}]`. Prints a line `EXPIRED {…}` with the log index for each expired lease. After a restart,
  * prints again what it applies again.
  */
-import { addMonitor } from 'decoraft/internal/server';
+import { addMonitor } from 'decoraft/features/monitoring';
 import { durableStorage, RaftService, RpcServer } from 'decoraft/parts';
 import { createFunctionService, stderrLogger } from 'decoraft/server';
 import { Leases } from './generated/operations.ts';

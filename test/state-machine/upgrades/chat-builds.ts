@@ -1,8 +1,9 @@
 import type { StateMachine } from 'decoraft';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
-import { Replica } from 'decoraft/internal/state-machine';
+import type { Replica } from 'decoraft/internal/state-machine';
 import { ClusterAdmin } from 'decoraft/server';
 import { onTestFinished } from 'vitest';
+import { FullReplica } from '../../support/replicas.js';
 import { SplitCluster } from '../split/support.js';
 
 type Build = () => Record<string, StateMachine>;
@@ -33,7 +34,7 @@ export async function startChat(first: Build) {
 }
 
 export function createReplica(machines: Record<string, StateMachine | undefined>): Replica {
-  const replica = new Replica({ encode: encodeValue, decode: decodeValue });
+  const replica = new FullReplica({ encode: encodeValue, decode: decodeValue });
   for (const [name, machine] of Object.entries(machines)) if (machine) replica.register(name, machine);
   return replica;
 }

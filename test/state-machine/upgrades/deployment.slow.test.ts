@@ -260,7 +260,7 @@ it('a client cannot log an entry that would stop a node', async () => {
   await cluster.pass(1_000);
   const { lastIndex } = leader;
   const open = encodeProposal({ kind: 'open-session', timeoutMs: 1 });
-  for (const method of [GROUP_METHOD.propose, GROUP_METHOD.forward, GROUP_METHOD.configure]) {
+  for (const method of [GROUP_METHOD.propose, GROUP_METHOD.forward]) {
     for (const bytes of [Uint8Array.of(200), Uint8Array.of(...open, 0), open.slice(0, 2)]) {
       const call = channel.call(serviceId(groupServiceName('main')), methodId(method), bytes);
       await expect(cluster.during(call)).rejects.toMatchObject({ code: 'InvalidArgument' });

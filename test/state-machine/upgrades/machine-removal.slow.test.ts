@@ -1,6 +1,8 @@
 import { Queues } from '@decoraft/collections';
 import { cmd, StateMachine, table } from 'decoraft';
 import { NamedSubscription } from 'decoraft/client';
+import { NamedSubscriptions } from 'decoraft/internal/features/export';
+import { Split } from 'decoraft/internal/features/split';
 import { defineOperations } from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
 import { expect, it } from 'vitest';
@@ -45,7 +47,7 @@ it('deletes entities in all parts, and lets a build without them start', async (
   await expect(cluster.during(rooms.get(STAYS).post('hi'))).rejects.toThrow(removed);
   await expect(cluster.during(rooms.get(STAYS).list())).rejects.toThrow(removed);
   await expect(cluster.during(hall.tell('rooms', STAYS, 'hi'))).rejects.toThrow(removed);
-  expect(cluster.getReplica('chat').named.all).toEqual([]);
+  expect(cluster.getReplica('chat').get(NamedSubscriptions).all).toEqual([]);
   for (const part of ['chat', ...parts]) expect(cluster.getReplica(part).rows.bytes).toBe(0);
 
   await deploy(withoutRooms, 'a');
@@ -88,7 +90,7 @@ it('finishes a split during which entities are removed and start again', { tags:
   await cluster.until('the copy runs', () =>
     cluster
       .replicas('chat')
-      .some(({ isLeader, replica }) => isLeader && replica.split.state.copy?.cursor?.after),
+      .some(({ isLeader, replica }) => isLeader && replica.get(Split).state.copy?.cursor?.after),
   );
   const root = cluster.getLeader('chat');
   await cluster.during(root.proposer.proposeOwn({ kind: 'remove-machine', name: 'rooms' }));

@@ -1,4 +1,5 @@
 import { cmd } from 'decoraft';
+import { PAUSE_SERVICE, PauseServiceClient } from 'decoraft/features/pauses';
 import type { Logger } from 'decoraft/internal/base';
 import { BUNDLE_PART } from 'decoraft/internal/protocol';
 import { defineOperations, getDefinition } from 'decoraft/internal/state-machine';
@@ -186,7 +187,7 @@ it('counts the timers and messages that will become dead letters, in all parts',
   await runAll('plan');
   const keys = Array.from({ length: 250 }, (_, at) => `till-${at}`);
   await cluster.during(Promise.all(keys.map((key) => call(chat, 'tills', key).run('plan'))));
-  await cluster.during(admin.pause('till'));
+  await cluster.during(new PauseServiceClient(admin, PAUSE_SERVICE).pause('till'));
   await cluster.during(call(chat, 'tills', STAYS).run('nudge'));
   const preview = async (machine: string) => {
     const [step] = await rollBack({ application: machine, isDryRun: true });
@@ -214,7 +215,7 @@ it('counts the timers and messages that will become dead letters, in all parts',
   expect((await preview('tills')).at(-1)).toMatch(/^Not all .* of group chat .* time limit$/);
 
   await rollBack();
-  await cluster.during(admin.resume('till'));
+  await cluster.during(new PauseServiceClient(admin, PAUSE_SERVICE).resume('till'));
   await cluster.pass(10_000, 100);
   const failed = [...new Set(['chat', ...parts])].map(
     (part) => cluster.getReplica(part).messages.status.failed,

@@ -1,12 +1,12 @@
-import { signal, type Steps } from 'decoraft';
+import { signal, type Steps } from 'decoraft/workflows';
 import { machineId } from 'decoraft/internal/protocol';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
-import { Replica } from 'decoraft/internal/state-machine';
 import { createSecret, createToken, entities } from 'decoraft/server';
 import { testMachine } from 'decoraft/testing';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { createCall, GroupLog } from '../split/group-log.js';
 import { defineRelease, joinRelease } from '../../support/releases.js';
+import { FullReplica } from '../../support/replicas.js';
 import { VirtualCluster } from '../../support/virtual-cluster.js';
 import { Gateway, Hall, Script } from './generated/operations.js';
 import { ScriptClient } from './generated/script.client.js';
@@ -33,7 +33,7 @@ it('a snapshot can be restored while a release builds the indexes of runs', () =
   defineRelease(Next, Script);
   joinRelease('test/state-machine/workflows', 2, Next);
   const deploy = (type: typeof Script, earlier?: GroupLog): GroupLog => {
-    const replica = new Replica({ encode: encodeValue, decode: decodeValue });
+    const replica = new FullReplica({ encode: encodeValue, decode: decodeValue });
     replica.register('scripts', entities(type));
     if (earlier) replica.restore(earlier.replica.snapshot());
     return new GroupLog(undefined, undefined, replica);

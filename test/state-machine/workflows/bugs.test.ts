@@ -1,4 +1,4 @@
-import type { Steps } from 'decoraft';
+import type { Steps } from 'decoraft/workflows';
 import { expect, it } from 'vitest';
 import { type Code, startFlow } from './flows.js';
 import { Diary, type Gateway } from './generated/operations.js';

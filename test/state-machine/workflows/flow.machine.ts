@@ -1,4 +1,5 @@
-import { type AccessRule, cmd, qry, signal, StateMachine, type Steps, Workflow, workflow } from 'decoraft';
+import { type AccessRule, cmd, qry, StateMachine } from 'decoraft';
+import { signal, type Steps, Workflow, workflow } from 'decoraft/workflows';
 import { causeBug } from '../../support/bug.js';
 
 /** Records the effects of runs. */

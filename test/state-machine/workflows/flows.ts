@@ -1,5 +1,5 @@
 /** Runs workflows whose code is in the test. */
-import type { Steps } from 'decoraft';
+import type { Steps } from 'decoraft/workflows';
 import { entities } from 'decoraft/server';
 import { testMachine } from 'decoraft/testing';
 import { onTestFinished, vi } from 'vitest';

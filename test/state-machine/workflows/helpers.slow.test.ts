@@ -28,7 +28,7 @@ export class Special extends Basic { override *run(step: Step): Steps<number> { 
 export function* count(to: number): Generator<number> { if (to > 1) yield* count(to - 1); yield to; }
 export const drain = (items: Iterable<unknown>): number => [...items].length;`;
 
-const MACHINE = `import { type Steps, Workflow, workflow } from 'decoraft';
+const MACHINE = `import { type Steps, Workflow, workflow } from 'decoraft/workflows';
 import { perform } from 'steps';
 import { count, drain, helpers, shared, Special, type Step } from './shared.js';
 function* local(step: Step): Steps<number> { yield* step(); return 1; }

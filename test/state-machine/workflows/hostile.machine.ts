@@ -1,4 +1,5 @@
-import { cmd, qry, signal, StateMachine, type Steps, Workflow, workflow } from 'decoraft';
+import { cmd, qry, StateMachine } from 'decoraft';
+import { signal, type Steps, Workflow, workflow } from 'decoraft/workflows';
 import { causeBug } from '../../support/bug.js';
 import type { Gateway } from './gateway.service.js';
 

@@ -1,8 +1,10 @@
+import { Workflows } from 'decoraft/internal/features/workflows';
 import { machineId } from 'decoraft/internal/protocol';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
-import { Replica } from 'decoraft/internal/state-machine';
+import type { Replica } from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
 import { describe, expect, it } from 'vitest';
+import { FullReplica } from '../../support/replicas.js';
 import { createCall, GroupLog } from '../split/group-log.js';
 import { type Code, defineFlow, startFlow } from './flows.js';
 import { Diary, type Flow, type Gateway } from './generated/operations.js';
@@ -12,7 +14,7 @@ const FLOWS = machineId('flows');
 /** Returns a group that runs this code, as the release after that of `earlier`. */
 function deploy(code: Code, earlier?: { readonly type: typeof Flow; readonly replica: Replica }) {
   const type = defineFlow(code, earlier?.type);
-  const replica = new Replica({ encode: encodeValue, decode: decodeValue });
+  const replica = new FullReplica({ encode: encodeValue, decode: decodeValue });
   replica.register('flows', entities(type));
   replica.register('diaries', entities(Diary));
   if (earlier) replica.restore(earlier.replica.snapshot());
@@ -24,7 +26,7 @@ function deploy(code: Code, earlier?: { readonly type: typeof Flow; readonly rep
       log.command(log.open(), createCall(method, ['run', ...args], FLOWS));
       while (replica.messages.status.pending > 0) log.append({ kind: 'advance-time' });
     },
-    getJournal: () => structuredClone(replica.workflows.findJournal(FLOWS, 'run')),
+    getJournal: () => structuredClone(replica.get(Workflows).findJournal(FLOWS, 'run')),
   };
 }
 
@@ -112,7 +114,7 @@ describe('an upgrade', () => {
 
 it('any node finds the line of the bug that has paused a run', () => {
   const { replica } = startThenDeploy(buggy, writing());
-  const { error, frames } = replica.workflows.diagnose(FLOWS, 'run')!;
+  const { error, frames } = replica.get(Workflows).diagnose(FLOWS, 'run')!;
   expect(`${error} ${frames[0]}`).toMatch(/^TypeError: .*'id'.* at .*interventions\.test\.ts:\d+/);
 });
 

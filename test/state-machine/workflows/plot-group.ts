@@ -1,4 +1,5 @@
 import type { LoggedPrincipal } from 'decoraft/internal/base';
+import { type StepReply, Workflows } from 'decoraft/internal/features/workflows';
 import {
   encodeProposal,
   encodeTimestampedProposal,
@@ -9,15 +10,16 @@ import {
   type SessionId,
 } from 'decoraft/internal/protocol';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
-import { Replica, type StepReply } from 'decoraft/internal/state-machine';
+import type { Replica } from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
+import { FullReplica, toEntry } from '../../support/replicas.js';
 import { createCall } from '../split/group-log.js';
 import { Notebook, Plot } from './generated/operations.js';
 
 export const PLOTS = machineId('plots');
 
 function createReplica(): Replica {
-  const replica = new Replica({ encode: encodeValue, decode: decodeValue });
+  const replica = new FullReplica({ encode: encodeValue, decode: decodeValue });
   replica.register('plots', entities(Plot));
   replica.register('notebook', new Notebook());
   return replica;
@@ -49,13 +51,14 @@ export class PlotGroup {
   }
 
   get ids(): readonly string[] {
-    return this.replica.workflows
+    return this.replica
+      .get(Workflows)
       .readPage(PLOTS, 'byState', { limit: 1_000 })
       .items.map(({ entity }) => entity);
   }
 
   getJournal(id = 'root') {
-    return this.replica.workflows.findJournal(PLOTS, id)!;
+    return this.replica.get(Workflows).findJournal(PLOTS, id)!;
   }
 
   call(id: string, method: string, ...args: readonly unknown[]): Outcome {
@@ -71,7 +74,7 @@ export class PlotGroup {
   reply(id: string, step: number, kind: StepReply['kind']): void {
     const data = encodeValue({ code: 'CommandRejected', message: kind });
     const args = [id, { uuid: this.getJournal(id).uuid, step }, kind, data];
-    this.#append({ kind: 'service-reply', call: createCall(RESUME, args, PLOTS) }, this.#user);
+    this.#append(toEntry({ kind: 'workflows.reply', call: createCall(RESUME, args, PLOTS) }), this.#user);
   }
 
   pass(durationMs: number): void {

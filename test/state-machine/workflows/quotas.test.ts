@@ -1,10 +1,11 @@
 import type { LoggedPrincipal, StoredQuotas } from 'decoraft/internal/base';
+import { Workflows } from 'decoraft/internal/features/workflows';
 import { machineId, type RunStatus } from 'decoraft/internal/protocol';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
 import { DEFAULT_QUOTAS } from 'decoraft/internal/rpc/server';
-import { Replica } from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
 import { expect, it } from 'vitest';
+import { FullReplica } from '../../support/replicas.js';
 import { createCall, GroupLog } from '../split/group-log.js';
 import { Hall, Script } from './generated/operations.js';
 import type { Instruction } from './shop.machine.js';
@@ -19,7 +20,7 @@ const createUser = (id: string, quotas: Partial<StoredQuotas>): LoggedPrincipal 
 });
 
 function createGroup() {
-  const replica = new Replica({ encode: encodeValue, decode: decodeValue });
+  const replica = new FullReplica({ encode: encodeValue, decode: decodeValue });
   replica.register('scripts', entities(Script));
   replica.register('halls', entities(Hall));
   const log = new GroupLog(undefined, undefined, replica);
@@ -30,7 +31,7 @@ function createGroup() {
       log.append({ kind: 'command', origin, calls: [createCall(method, [id, ...args], SCRIPTS)] }, user);
       replica.restore(replica.snapshot());
     },
-    getStatus: (id: string): RunStatus | undefined => replica.workflows.findJournal(SCRIPTS, id)?.status,
+    getStatus: (id: string): RunStatus | undefined => replica.get(Workflows).findJournal(SCRIPTS, id)?.status,
   };
 }
 
@@ -48,7 +49,8 @@ it('a user at its quota of timers cannot start a run, but its runs continue', ()
 
 it('a step above a quota waits in a stuck run, and throws if an operator discards it', () => {
   const { call, getStatus, log } = createGroup();
-  const { messages, workflows } = log.replica;
+  const { messages } = log.replica;
+  const workflows = log.replica.get(Workflows);
   call(createUser('eve', { entities: 1 }), '1', 'start', ['sell', 'first'], ['try', [['sell', 'second']]]);
   const listStuck = (afterMs: number) => [...workflows.listStuck(SCRIPTS, log.replica.time + afterMs)];
   expect([messages.status.waiting, listStuck(59_000), listStuck(60_000)]).toEqual([1, [], ['1']]);

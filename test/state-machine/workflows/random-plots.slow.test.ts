@@ -1,7 +1,7 @@
 /** Random workflows meet random replies and interventions. `PlotGroup` compares a kept replay with a new one. */
 import type { Random } from 'decoraft/internal/base';
+import { findReadyCall } from 'decoraft/internal/features/workflows';
 import { hasEnded } from 'decoraft/internal/protocol';
-import { findReadyCall } from 'decoraft/internal/state-machine';
 import { choose, integerBetween, Randomness } from 'decoraft/internal/testing';
 import { expect, it } from 'vitest';
 import { seeds } from '../../support/seeds.js';

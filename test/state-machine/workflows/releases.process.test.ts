@@ -7,7 +7,7 @@ import { freePeers } from '../../support/node-process.js';
 
 const FILE = 'trip.machine.ts';
 
-const TRIP = `import { cmd, qry, signal, StateMachine, type Steps, Workflow, workflow } from 'decoraft';
+const TRIP = `import { cmd, qry, StateMachine } from 'decoraft'; import { signal, type Steps, Workflow, workflow } from 'decoraft/workflows';
 export class Fares extends StateMachine {
   @cmd quote() { return 10; }
   private charges = 0;
@@ -31,7 +31,7 @@ export class Trip extends Workflow {
   @signal go(): void {}
 }`;
 
-const RELATIVES = `import { type Steps, Workflow, workflow } from 'decoraft';
+const RELATIVES = `import { type Steps, Workflow, workflow } from 'decoraft/workflows';
 export class Tree extends Workflow {
   static override readonly access = 'everybody';
   static override readonly roles = ['*'];

@@ -8,7 +8,7 @@ import { VirtualCluster } from '../../support/virtual-cluster.js';
 
 const STEP = "yield* this.service<Bank>('bank').pay('company', user);";
 
-const SOURCE = `import { rpc, RpcService, signal, type Steps, Workflow, workflow } from 'decoraft';
+const SOURCE = `import { rpc, RpcService } from 'decoraft'; import { signal, type Steps, Workflow, workflow } from 'decoraft/workflows';
 export interface Receipt { id: string }
 export class Bank extends RpcService {
   paid: string[] = [];

@@ -1,4 +1,5 @@
-import { cmd, isRejected, qry, signal, StateMachine, type Steps, Workflow, workflow } from 'decoraft';
+import { cmd, isRejected, qry, StateMachine } from 'decoraft';
+import { signal, type Steps, Workflow, workflow } from 'decoraft/workflows';
 import type { Declined, Gateway } from './gateway.service.js';
 
 export class SeatTaken extends Error {

@@ -1,4 +1,5 @@
-import { cmd, qry, StateMachine, type Steps, Workflow, workflow } from 'decoraft';
+import { cmd, qry, StateMachine } from 'decoraft';
+import { type Steps, Workflow, workflow } from 'decoraft/workflows';
 import { causeBug } from '../../support/bug.js';
 import type { Archive } from './survey.service.js';
 

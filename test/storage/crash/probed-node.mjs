@@ -4,7 +4,7 @@
  * start, because tests kill and restart it hundreds of times. Prints a line with `FAILED` or `DIVERGED` if
  * the node fails or diverges.
  */
-import { addMonitor } from 'decoraft/internal/server';
+import { addMonitor } from 'decoraft/features/monitoring';
 import { getStatistics } from 'decoraft/internal/storage';
 import { durableStorage, RaftService, RpcServer } from 'decoraft/parts';
 import { createFunctionService, stderrLogger } from 'decoraft/server';

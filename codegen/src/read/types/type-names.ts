@@ -9,6 +9,9 @@ import {
 } from 'ts-morph';
 import type { Definition, Origin } from '../../type-model.js';
 
+/** The entry points with the base classes and the decorators. */
+export const CLASS_ENTRIES: ReadonlySet<string> = new Set(['decoraft', 'decoraft/workflows']);
+
 /** Library types that can be sent, and those that are rejected with a specific message. */
 export type LibraryType =
   | 'map'
@@ -69,7 +72,7 @@ export class Library {
 function isSecretClass(symbol: TypeScriptSymbol): boolean {
   if (symbol.getName() !== 'Secret') return false;
   const paths = symbol.getDeclarations().map((declaration) => declaration.getSourceFile().getFilePath());
-  return paths.some((path) => /\/decoraft\/(?:dist|src)\/base\/secret\.(?:d\.)?ts$/.test(path));
+  return paths.some((path) => /\/decoraft\/(?:dist|src)\/toolkit\/base\/secret\.(?:d\.)?ts$/.test(path));
 }
 
 /**
@@ -184,7 +187,7 @@ function readPackageImports(file: SourceFile): ReadonlyMap<ts.Symbol, PackageNam
     const from =
       module && !module.isInNodeModules() ? { specifier, path: module.getFilePath() } : { specifier };
     // A class inherits signatures from Decoraft without importing their types.
-    const isWhole = declaration.getNamespaceImport() !== undefined || specifier === 'decoraft';
+    const isWhole = declaration.getNamespaceImport() !== undefined || CLASS_ENTRIES.has(specifier);
     const all = isWhole && module ? getNames(module.getExportSymbols()) : [];
     for (const [symbol, exportedName] of all) names.set(symbol, { ...from, exportedName });
     const imported = declaration

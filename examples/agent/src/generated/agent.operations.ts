@@ -35,7 +35,7 @@ export const Agent: typeof Source = defineOperations(Source, TABLE, {
     },
   }),
   sources: {
-    '../agent.machine.ts': '3b9fcf68',
+    '../agent.machine.ts': '288a4df3',
   },
 });
 export type Agent = Source;

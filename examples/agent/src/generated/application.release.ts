@@ -2,26 +2,28 @@
 /* eslint-disable */ /* eslint no-warning-comments: [1, { terms: [eslint] }] */
 import * as external0 from 'decoraft';
 import * as external1 from 'decoraft/generated/server';
+import * as external2 from 'decoraft/workflows';
 import { Application } from 'decoraft/generated/server';
-import { read as release1_590d6f13c45d } from '../releases/0001-590d6f13c45d.release.js';
+import { read as release2_590d6f13c45d } from '../releases/0002-590d6f13c45d.release.js';
 import { read as part_7005df344314 } from '../releases/parts/agent-class.7005df344314.release.js';
-import { read as part_8577f4d0a86c } from '../releases/parts/agent-machine-ts.8577f4d0a86c.release.js';
+import { read as part_2e9057197765 } from '../releases/parts/agent-machine-ts.2e9057197765.release.js';
 import { read as part_f91b5f0120b8 } from '../releases/parts/reader-class.f91b5f0120b8.release.js';
 
 export const application: Application = new Application({
   name: '@decoraft-examples/agent',
   id: '590d6f13c45d',
-  number: 1,
+  number: 2,
   externals: {
     'decoraft': external0,
     'decoraft/generated/server': external1,
+    'decoraft/workflows': external2,
   },
   manifests: [
-    release1_590d6f13c45d,
+    release2_590d6f13c45d,
   ],
   parts: {
     '7005df344314': part_7005df344314,
     'f91b5f0120b8': part_f91b5f0120b8,
-    '8577f4d0a86c': part_8577f4d0a86c,
+    '2e9057197765': part_2e9057197765,
   },
 });

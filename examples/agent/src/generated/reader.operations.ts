@@ -25,7 +25,7 @@ export const Reader: typeof Source = defineOperations(Source, TABLE, {
     },
   }),
   sources: {
-    '../agent.machine.ts': '3b9fcf68',
+    '../agent.machine.ts': '288a4df3',
   },
 });
 export type Reader = Source;

@@ -2,13 +2,14 @@
 /* eslint-disable */ /* eslint no-warning-comments: [1, { terms: [eslint] }] */
 import * as external0 from 'decoraft';
 import * as external1 from 'decoraft/generated/server';
+import * as external2 from 'decoraft/workflows';
 import { Application } from 'decoraft/generated/server';
-import { read as release2_7956f252b093 } from '../releases/0002-7956f252b093.release.js';
+import { read as release3_7956f252b093 } from '../releases/0003-7956f252b093.release.js';
 import { read as part_656e6c85a9c9 } from '../releases/parts/cart-class.656e6c85a9c9.release.js';
 import { read as part_c64d2bfca5ab } from '../releases/parts/cart-machine-ts.c64d2bfca5ab.release.js';
 import { read as part_a7a2867cf7c6 } from '../releases/parts/catalog-ts.a7a2867cf7c6.release.js';
 import { read as part_a6c23f554c6b } from '../releases/parts/checkout-class.a6c23f554c6b.release.js';
-import { read as part_35e5150d3c6c } from '../releases/parts/checkout-machine-ts.35e5150d3c6c.release.js';
+import { read as part_19a88caebbda } from '../releases/parts/checkout-machine-ts.19a88caebbda.release.js';
 import { read as part_d3788ebd9228 } from '../releases/parts/lobby-class.d3788ebd9228.release.js';
 import { read as part_2e1575d17ec7 } from '../releases/parts/lobby-machine-ts.2e1575d17ec7.release.js';
 import { read as part_6dbfe05a73d4 } from '../releases/parts/order-class.6dbfe05a73d4.release.js';
@@ -19,13 +20,14 @@ import { read as part_20a49c51ae56 } from '../releases/parts/show-machine-ts.20a
 export const application: Application = new Application({
   name: '@decoraft-examples/shop',
   id: '7956f252b093',
-  number: 2,
+  number: 3,
   externals: {
     'decoraft': external0,
     'decoraft/generated/server': external1,
+    'decoraft/workflows': external2,
   },
   manifests: [
-    release2_7956f252b093,
+    release3_7956f252b093,
   ],
   parts: {
     '656e6c85a9c9': part_656e6c85a9c9,
@@ -37,7 +39,7 @@ export const application: Application = new Application({
     'f3c7d75f38fb': part_f3c7d75f38fb,
     'a7a2867cf7c6': part_a7a2867cf7c6,
     '20a49c51ae56': part_20a49c51ae56,
-    '35e5150d3c6c': part_35e5150d3c6c,
+    '19a88caebbda': part_19a88caebbda,
     '2e1575d17ec7': part_2e1575d17ec7,
   },
 });

@@ -26,7 +26,7 @@ export const Checkout: typeof Source = defineOperations(Source, TABLE, {
     },
   }),
   sources: {
-    '../checkout.machine.ts': '54fcc5b6',
+    '../checkout.machine.ts': '12b68fff',
   },
 });
 export type Checkout = Source;

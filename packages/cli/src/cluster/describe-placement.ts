@@ -1,7 +1,11 @@
 import { escapeControls } from 'decoraft/internal/base';
-import { describeMove, describeShare, selectGroups } from 'decoraft/internal/placement';
+import {
+  describeMove,
+  describeShare,
+  type PlacementOverview,
+  selectGroups,
+} from 'decoraft/internal/features/placement';
 import { DEFAULT_GROUP } from 'decoraft/internal/protocol';
-import type { PlacementOverview } from 'decoraft/internal/server';
 import { formatBytes, formatCount, formatNumber, formatTable } from '../output.js';
 
 const SHOWN_GROUPS = 20;

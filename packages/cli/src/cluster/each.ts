@@ -3,6 +3,7 @@ import { type Cluster, DecoraftError } from 'decoraft/client';
 import { escapeControls, sleep, systemClock } from 'decoraft/internal/base';
 import {
   isIndex,
+  type MessageSelection,
   parseEnteredValue,
   type RangeProgress,
   type RangeSelection,
@@ -10,7 +11,6 @@ import {
   toEachCall,
   toJson,
 } from 'decoraft/internal/protocol';
-import type { MessageSelection } from 'decoraft/internal/server';
 import type { ClusterAdmin } from 'decoraft/server';
 import { EXIT, type ExitCode, UsageError } from '../command.js';
 import { formatCount, formatNumber } from '../output.js';

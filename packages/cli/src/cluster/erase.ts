@@ -1,12 +1,13 @@
 import { escapeControls, getErrorMessage } from 'decoraft/internal/base';
+import { open, rm } from 'node:fs/promises';
+import { Eraser } from 'decoraft/features/erasure';
 import type {
   DataLocation,
   DataReport,
   DataSubject,
   ErasureReport,
   ExportedData,
-} from 'decoraft/internal/server';
-import { open, rm } from 'node:fs/promises';
+} from 'decoraft/internal/features/erasure';
 import { UsageError } from '../command.js';
 import { formatNumber } from '../output.js';
 import { defineClusterCommand, type Invocation } from './cluster-command.js';
@@ -34,9 +35,12 @@ export const eraseCommand = defineClusterCommand({
     if (revealsSecrets && file === undefined) throw new UsageError('--reveal-secrets needs --export FILE');
     await useAdmin(invocation, group, async (admin) => {
       if (typeof file === 'string')
-        await writeExport(resolveArgument(terminal.cwd, file), admin.exportData(subject, { revealsSecrets }));
+        await writeExport(
+          resolveArgument(terminal.cwd, file),
+          new Eraser(admin, subject).export({ revealsSecrets }),
+        );
       if (options['force']) {
-        const report = await admin.erase(subject);
+        const report = await new Eraser(admin, subject).erase();
         invocation.report(report, [
           ...describeData('Erased', report),
           '',
@@ -45,7 +49,7 @@ export const eraseCommand = defineClusterCommand({
           ...describeFailedCleanups(report.failedCleanups),
         ]);
       } else {
-        const report = await admin.findData(subject);
+        const report = await new Eraser(admin, subject).find();
         const next = 'Nothing was erased. To erase this data for good, repeat the command with --force.';
         invocation.report(report, [...describeData('Found', report), '', next]);
       }

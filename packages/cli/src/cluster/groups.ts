@@ -1,7 +1,8 @@
 import type { Cluster } from 'decoraft/client';
+import { openPlacement } from 'decoraft/features/placement';
 import { getErrorMessage, hasCode } from 'decoraft/internal/base';
 import { DEFAULT_GROUP, getRootGroup, isChildGroup } from 'decoraft/internal/protocol';
-import { PLACEMENT_NAME } from 'decoraft/internal/placement';
+import { PLACEMENT_NAME } from 'decoraft/internal/features/placement';
 import { ClusterAdmin } from 'decoraft/server';
 import { EXIT, type ExitCode } from '../command.js';
 import { readCredentials } from '../credentials.js';
@@ -17,7 +18,7 @@ export async function listRoots(invocation: Invocation): Promise<readonly string
 export async function listGroups(invocation: Invocation): Promise<readonly string[]> {
   const placed = await useAdmin(invocation, DEFAULT_GROUP, async (admin) => {
     const isPlacing = (await admin.survey()).view.machines.some(({ name }) => name === PLACEMENT_NAME);
-    return isPlacing ? (await admin.getPlacement()).groups.map(({ name }) => name) : [];
+    return isPlacing ? (await openPlacement(admin).overview()).groups.map(({ name }) => name) : [];
   });
   const { group } = invocation;
   const others = placed.filter((name) => group === undefined || getRootGroup(name) === group);

@@ -1,8 +1,9 @@
 import { Argument } from 'commander';
 import { DecoraftError } from 'decoraft/client';
+import { openPlacement } from 'decoraft/features/placement';
 import type { GroupMember } from 'decoraft/internal/service/client';
 import { describeWait, escapeControls, hasCode, sleep, systemClock } from 'decoraft/internal/base';
-import { type GroupOverview, PLACEMENT_NAME } from 'decoraft/internal/placement';
+import { type GroupOverview, PLACEMENT_NAME } from 'decoraft/internal/features/placement';
 import {
   describeStaged,
   DIFFERING_STATES,
@@ -37,7 +38,7 @@ export const statusCommand = defineClusterCommand({
     const status = toStatus(survey);
     const problems = listProblems(survey.view);
     const isPlacing = status.machines.some(({ name }) => name === PLACEMENT_NAME);
-    const placement = isPlacing ? await admin.getPlacement().catch(ignoreRefusal) : undefined;
+    const placement = isPlacing ? await openPlacement(admin).overview().catch(ignoreRefusal) : undefined;
     const healthy =
       status.healthy && !placement?.groups.some((group) => !group.leader || group.problems.some(isSerious));
     const placed = placement ? ['', ...describePlacement(placement, options['all'] === true)] : [];
@@ -56,13 +57,10 @@ const isSerious = (problem: string): boolean =>
   problem === FAILING_SNAPSHOTS || problem === DIFFERING_STATES || problem.includes(DEPENDS_ON_COUNTER);
 
 function listProblems(info: GroupInfo): readonly string[] {
-  const { deadLetters, hasFailedEntities, pausedMachines = [], workflowsWithPausedRuns = [] } = info;
+  const { deadLetters, hasFailedEntities, notices = [] } = info;
   return [
     ...(deadLetters ? [`${formatNumber(deadLetters)} dead letter(s); run \`decoraft work messages\`.`] : []),
-    ...pausedMachines.map((name) => `${name} is paused; run \`decoraft machine resume ${name}\`.`),
-    ...workflowsWithPausedRuns.map(
-      (name) => `${name} has paused runs; run \`decoraft work runs list ${name} --state paused\`.`,
-    ),
+    ...notices.map((notice) => `${notice}.`),
     ...(hasFailedEntities ? ['Entities cannot wake or migrate; the console names them.'] : []),
   ];
 }
@@ -168,7 +166,7 @@ export async function waitFor(
   const startedMs = systemClock.monotonicMs();
   for (let reportMs = MIN_SHOWN_WAIT_MS; ; await sleep(systemClock, POLL_MS)) {
     const survey = await admin.survey();
-    if (isMet(survey.view, survey)) return survey.view;
+    if (await isMet(survey.view, survey)) return survey.view;
     const waitedMs = systemClock.monotonicMs() - startedMs;
     if (waitedMs >= timeoutMs) throw new DecoraftError('DeadlineExceeded', `timed out waiting for ${what}`);
     if (waitedMs < reportMs) continue;
@@ -238,7 +236,6 @@ function toStatus({ nodes, view }: ClusterSurvey) {
     removedMachines: view.removedMachines,
     upgradesHeld: view.areUpgradesHeld,
     backup: view.backup ?? null,
-    pausedMachines: view.pausedMachines ?? [],
   };
 }
 

@@ -1,6 +1,6 @@
 import { Option } from 'commander';
 import { escapeControls } from 'decoraft/internal/base';
-import type { MessageList, MessageSelection } from 'decoraft/internal/server';
+import type { MessageList, MessageSelection } from 'decoraft/internal/protocol';
 import type { MessageRecord } from 'decoraft/server';
 import { type ExitCode, UsageError } from '../command.js';
 import { formatNumber } from '../output.js';

@@ -1,5 +1,6 @@
 import type { Command } from 'commander';
-import { getRootGroup, type GroupInfo, isChildGroup } from 'decoraft/internal/protocol';
+import { PAUSE_SERVICE, PauseServiceClient } from 'decoraft/features/pauses';
+import { getRootGroup, isChildGroup } from 'decoraft/internal/protocol';
 import { EXIT, type ExitCode, UsageError } from '../command.js';
 import { defineClusterCommand, type Invocation } from './cluster-command.js';
 import { listGroups, listRoots, qualify, visit } from './groups.js';
@@ -38,7 +39,7 @@ async function change(action: Action, invocation: Invocation): Promise<ExitCode>
     const names = (await admin.survey()).view.machines.map(({ name }) => name);
     for (const name of names) if (!name.startsWith('decoraft.')) known.add(name);
     if (machine === undefined || names.includes(machine))
-      pausedByRoot.set(group, await admin[action](machine));
+      pausedByRoot.set(group, await new PauseServiceClient(admin, PAUSE_SERVICE)[action](machine));
   });
   if (pausedByRoot.size === 0 && rootsCode === EXIT.done)
     throw new UsageError(`no group runs a machine ${machine}; choose one of ${[...known].join(', ')}`);
@@ -65,10 +66,15 @@ async function waitForParts(
   const parts = groups.filter((group) => isChildGroup(group) && pausedByRoot.has(getRootGroup(group)));
   return visit(invocation, parts, async (admin, part) => {
     const ofRoot = pausedByRoot.get(getRootGroup(part)) ?? [];
-    const hasFollowed = ({ pausedMachines = [] }: GroupInfo): boolean =>
-      action === 'pause'
-        ? ofRoot.every((name) => pausedMachines.includes(name))
-        : pausedMachines.every((name) => ofRoot.includes(name));
+    const hasFollowed = async (): Promise<boolean> => {
+      const machines = await new PauseServiceClient(admin, PAUSE_SERVICE).list();
+      const paused = machines.filter(({ isPaused }) => isPaused).map(({ name }) => name);
+      // A part lists only the machines that it runs.
+      const wanted = machines.map(({ name }) => name).filter((name) => ofRoot.includes(name));
+      return action === 'pause'
+        ? wanted.every((name) => paused.includes(name))
+        : paused.every((name) => wanted.includes(name));
+    };
     const needs = action === 'pause' ? 'a leader' : 'a leader, and the release of its root on all members';
     await waitFor(admin, invocation, `${part} to ${action}; it needs ${needs}`, hasFollowed);
   });

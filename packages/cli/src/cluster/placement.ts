@@ -1,8 +1,13 @@
 import { DecoraftError } from 'decoraft/client';
+import { openPlacement } from 'decoraft/features/placement';
 import { sleep, systemClock } from 'decoraft/internal/base';
-import { describeShare, listParts, selectGroups } from 'decoraft/internal/placement';
+import {
+  describeShare,
+  listParts,
+  type PlacementOverview,
+  selectGroups,
+} from 'decoraft/internal/features/placement';
 import { getRootGroup } from 'decoraft/internal/protocol';
-import type { PlacementOverview } from 'decoraft/internal/server';
 import { createInterruptSignal, formatCount } from '../output.js';
 import { defineClusterCommand } from './cluster-command.js';
 import { withAdmin } from './members.js';
@@ -30,13 +35,13 @@ export const splitCommand = defineClusterCommand({
     Unavailable: SEE_SPLIT,
   },
   run: withAdmin(async (admin, { positionals: [name = ''], report, terminal, timeoutMs }) => {
-    const created = await admin.startSplit(name);
+    const created = await openPlacement(admin).startSplit(name);
     const signal = createInterruptSignal(terminal);
     const endMs = systemClock.monotonicMs() + timeoutMs;
     const what = `${created.join(' and ')} to receive the entities`;
     terminal.printError(`Waiting for ${what}.`);
     for (; !signal.aborted; await sleep(systemClock, POLL_MS, signal)) {
-      const { groups } = await admin.getPlacement();
+      const { groups } = await openPlacement(admin).overview();
       const done = groups.filter((group) => created.includes(group.name) && group.split?.isDone);
       if (done.length === created.length) {
         const { parent } = done[0]!.split!;
@@ -59,10 +64,10 @@ export const drainCommand = defineClusterCommand({
   nextSteps: NEXT_STEPS,
   run: withAdmin(async (admin, { options, positionals: [id = ''], report, terminal, timeoutMs }) => {
     const isUndone = options['undo'] === true;
-    await admin.setDraining(id, !isUndone);
+    await openPlacement(admin).setDraining(id, !isUndone);
     if (isUndone) return report({ undrained: id }, [`${id} receives groups again.`]);
     for (let last = { what: '', sinceMs: 0 }; ; await sleep(systemClock, POLL_MS)) {
-      const overview = await admin.getPlacement();
+      const overview = await openPlacement(admin).overview();
       const { replicas = 0, votesInMain } = overview.nodes.find((node) => node.id === id) ?? {};
       if (replicas === 0 && !votesInMain) break;
       const what = `${replicas > 0 ? formatCount(replicas, 'group') : 'the vote in main'} to leave ${id}`;

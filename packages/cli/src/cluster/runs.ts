@@ -4,21 +4,19 @@
 import { Argument, InvalidArgumentError, Option } from 'commander';
 import { type Cluster, DecoraftError } from 'decoraft/client';
 import { escapeControls } from 'decoraft/internal/base';
+import { DASHBOARD_SERVICE, DashboardsClient, type PageRecord } from 'decoraft/internal/dashboard';
 import {
   type ChangeReport,
   CONSEQUENCES,
-  DASHBOARD_SERVICE,
-  DashboardsClient,
   describeReport,
   type FoundRun,
   getRunReason,
   isSignal,
-  type PageRecord,
   RUN_STATES,
   type RunChange,
   RunControl,
   type RunFilter,
-} from 'decoraft/internal/dashboard';
+} from 'decoraft/internal/features/workflows';
 import { EXIT, type ExitCode, parseText, UsageError } from '../command.js';
 import { formatTable } from '../output.js';
 import { defineClusterCommand, type Invocation, withCluster } from './cluster-command.js';

@@ -1,10 +1,10 @@
 import { systemClock, withTimeout } from 'decoraft/internal/base';
-import type { CurrentDrafts } from 'decoraft/internal/server';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { createServer, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { basename, join, normalize } from 'pathe';
 import { createInterface } from 'node:readline';
+import type { CurrentDrafts } from 'decoraft/internal/project';
 
 /** One line of JSON from a node. It responds to each line with drafts, in order. */
 export type NodeMessage =

@@ -16,8 +16,8 @@ import {
   type Written,
 } from '@decoraft/codegen';
 import { getErrorMessage, systemClock, type Timer } from 'decoraft/internal/base';
+import type { CurrentDrafts } from 'decoraft/internal/project';
 import { isWorkflow } from 'decoraft/internal/protocol';
-import type { CurrentDrafts } from 'decoraft/internal/server';
 import { resolve } from 'pathe';
 
 /** Editors write a file in several steps; changes within this time count as one. */

@@ -1,9 +1,9 @@
 /** The process in which `decoraft dev` and the vite plugin run the nodes of a project. */
 import { readImports } from '@decoraft/codegen';
 import { systemClock } from 'decoraft/internal/base';
-import type { CurrentDrafts } from 'decoraft/internal/server';
 import { type ChildProcess, spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';
+import type { CurrentDrafts } from 'decoraft/internal/project';
 import { basename, resolve, sep } from 'pathe';
 import type { Terminal } from '../command.js';
 import { readEnvFile } from '../credentials.js';

@@ -1,8 +1,8 @@
 /** The only file that loads DuckDB, which is an optional dependency. */
 import type * as DuckDb from '@duckdb/node-api';
 import { getErrorMessage, onAbort } from 'decoraft/internal/base';
-import { type Cells, type TableDescription, toUniqueName } from 'decoraft/internal/replay';
 import { stat } from 'node:fs/promises';
+import { type Cells, type TableDescription, toUniqueName } from 'decoraft/internal/features/dump';
 import { join } from 'pathe';
 import { importFrom } from '../history/app.js';
 import type { Invocation } from '../history/history-command.js';

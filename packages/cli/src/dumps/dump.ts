@@ -1,4 +1,4 @@
-import { formatTime } from 'decoraft/internal/replay';
+import { formatTime } from 'decoraft/internal/features/replay';
 import { assertDirectoryIsUnused, nodeDisk } from 'decoraft/internal/storage';
 import { existsSync } from 'node:fs';
 import { chmod, mkdir, rmdir } from 'node:fs/promises';

@@ -1,8 +1,8 @@
 /** A dump as JSON Lines: a folder with one file for each table, and a manifest that lists them. */
 import { getErrorMessage } from 'decoraft/internal/base';
-import type { DumpOptions, DumpResult, TableDescription } from 'decoraft/internal/replay';
 import { createReadStream } from 'node:fs';
 import { appendFile, readFile, writeFile } from 'node:fs/promises';
+import type { DumpOptions, DumpResult, TableDescription } from 'decoraft/internal/features/dump';
 import { basename, join } from 'pathe';
 import { loadApp } from '../history/app.js';
 import type { Invocation } from '../history/history-command.js';

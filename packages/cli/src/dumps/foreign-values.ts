@@ -3,8 +3,8 @@
  * `t` is true for a boolean, and `{a,b}` is PostgreSQL's spelling of an array. A value that does not fit stays as it is,
  * so that the check of types describes it. No error quotes a value, which may be a secret.
  */
+import { type DeclaredType, findTag, getColumnType } from 'decoraft/internal/features/dump';
 import { isPlainObject } from 'decoraft/internal/protocol';
-import { type DeclaredType, findTag, getColumnType } from 'decoraft/internal/replay';
 
 /** A number with all its digits, which a JavaScript number might lose. */
 export interface Decimal {

@@ -3,15 +3,9 @@
  * All files of a machine list its instances in the same order, so they are read side by side.
  */
 import { getErrorMessageWithoutCode } from 'decoraft/internal/base';
+import { COLUMN, type ImportMigration, TIMERS } from 'decoraft/internal/features/dump';
 import type { ImportedFields, ImportedPart, ImportedRows, ImportedTimer } from 'decoraft/internal/protocol';
-import {
-  COLUMN,
-  decodeImportedData,
-  encodeImportedData,
-  hashImportedPart,
-  type ImportMigration,
-  TIMERS,
-} from 'decoraft/internal/replay';
+import { decodeImportedData, encodeImportedData, hashImportedPart } from 'decoraft/internal/features/replay';
 import {
   checkItem,
   type DumpedTable,

@@ -10,19 +10,18 @@ import {
   parseStateTypes,
   type StateTypes,
 } from 'decoraft/internal/protocol';
+import { checkImportedData, type toActivatedOperations } from 'decoraft/internal/features/replay';
+import { stat } from 'node:fs/promises';
 import {
   type Cells,
-  checkImportedData,
   COLUMN,
   Layout,
-  type Program,
   readCell,
   readJson,
   type ReadValue,
   type TableDescription,
-  type toActivatedOperations,
-} from 'decoraft/internal/replay';
-import { stat } from 'node:fs/promises';
+} from 'decoraft/internal/features/dump';
+import type { Program } from 'decoraft/internal/node';
 import { UsageError } from '../command.js';
 import { type Manifest, readLines } from './folder.js';
 import { adaptCsvCell, adaptValue, findDigits, parseExactJson, tryParseJson } from './foreign-values.js';

@@ -1,5 +1,7 @@
 import { Option } from 'commander';
 import { type Cluster, Secret } from 'decoraft/client';
+import type { ImportDestination } from 'decoraft/internal/features/dump';
+import type { Program } from 'decoraft/internal/node';
 import {
   BEGIN_IMPORT,
   IMPORT_DATA,
@@ -7,7 +9,6 @@ import {
   type ImportResult,
   type ImportTarget,
 } from 'decoraft/internal/protocol';
-import type { ImportDestination, Program } from 'decoraft/internal/replay';
 import { createAddressesOption, parseAddressList, withCluster } from '../cluster/cluster-command.js';
 import { type CliCommand, EXIT, type ExitCode, parseText } from '../command.js';
 import { CREDENTIALS_HELP } from '../credentials.js';

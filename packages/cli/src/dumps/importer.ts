@@ -1,12 +1,8 @@
 /** Reads each source twice: first to check all rows, and then to send them. So a wrong type changes nothing. */
 import { getErrorMessageWithoutCode } from 'decoraft/internal/base';
+import { type ImportDestination, TIMERS_TABLE } from 'decoraft/internal/features/dump';
 import { type ImportedPart, toJson } from 'decoraft/internal/protocol';
-import {
-  encodeImportedData,
-  type ImportDestination,
-  TIMERS_TABLE,
-  toActivatedOperations,
-} from 'decoraft/internal/replay';
+import { encodeImportedData, toActivatedOperations } from 'decoraft/internal/features/replay';
 import { basename } from 'pathe';
 import type { Invocation } from '../history/history-command.js';
 import { formatNumber } from '../output.js';

@@ -9,7 +9,6 @@
  */
 import type * as DuckDb from '@duckdb/node-api';
 import { toWellFormed, unreachable } from 'decoraft/internal/base';
-import { type ConcreteSchema, parseStateTypes } from 'decoraft/internal/protocol';
 import {
   type Cells,
   COLUMN,
@@ -18,7 +17,8 @@ import {
   isMissing,
   Layout,
   type TableDescription,
-} from 'decoraft/internal/replay';
+} from 'decoraft/internal/features/dump';
+import { type ConcreteSchema, parseStateTypes } from 'decoraft/internal/protocol';
 
 type Library = typeof DuckDb;
 

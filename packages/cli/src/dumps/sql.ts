@@ -1,6 +1,6 @@
 import { Option } from 'commander';
 import { getErrorMessage } from 'decoraft/internal/base';
-import { formatTime } from 'decoraft/internal/replay';
+import { formatTime } from 'decoraft/internal/features/replay';
 import { getPathKind } from 'decoraft/internal/storage';
 import { join } from 'pathe';
 import { type CliCommand, parseText, type Terminal, UsageError } from '../command.js';

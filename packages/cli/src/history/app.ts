@@ -1,13 +1,9 @@
 import { createDeferred, getErrorMessage, rejectOnAbort } from 'decoraft/internal/base';
-import {
-  interceptStartNode,
-  type NodeMachines,
-  type Program,
-  type toProgram,
-} from 'decoraft/internal/replay';
+import type { NodeMachines } from 'decoraft/internal/features/replay';
 import { existsSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { pathToFileURL } from 'node:url';
+import { interceptStartNode, type Program, type toProgram } from 'decoraft/internal/node';
 import { UsageError } from '../command.js';
 import { resolveArgument } from '../paths.js';
 
@@ -49,7 +45,7 @@ export async function loadApp(given: string | undefined, cwd: string, signal: Ab
   process.once('beforeExit', end);
   const exported = importing.then(async (module) => {
     if (module.machines ?? module.groups) {
-      const own = (await importFrom(path, 'decoraft/internal/replay')) as { toProgram: typeof toProgram };
+      const own = (await importFrom(path, 'decoraft/internal/node')) as { toProgram: typeof toProgram };
       return own.toProgram(module);
     }
     timer = setTimeout(end, START_TIMEOUT_MS).unref();

@@ -4,15 +4,15 @@ import {
   assertComplete,
   assertSnapshots,
   type Chain,
-  countBytes,
   findStart,
   formatTime,
   type History,
   openSource,
-  type Program,
   select,
-} from 'decoraft/internal/replay';
+} from 'decoraft/internal/features/replay';
 import { rm } from 'node:fs/promises';
+import { countBytes } from 'decoraft/internal/features/backup';
+import type { Program } from 'decoraft/internal/node';
 import { EXIT } from '../command.js';
 import { formatCount, formatNumber, formatTable } from '../output.js';
 import { loadApp } from './app.js';

@@ -1,5 +1,5 @@
 import type { Outcome } from 'decoraft/internal/protocol';
-import type { Replay, ReplayedCommand, Start } from 'decoraft/internal/replay';
+import type { Replay, ReplayedCommand, Start } from 'decoraft/internal/features/replay';
 
 /** Hashing costs as much as a snapshot, so one pass compares the states only this often. */
 const COMPARISONS_PER_PASS = 16;

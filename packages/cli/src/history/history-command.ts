@@ -1,14 +1,8 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
-import {
-  type Chain,
-  interceptStartNode,
-  type MachineRelease,
-  type Program,
-  type Replay,
-  type ReplayOptions,
-} from 'decoraft/internal/replay';
+import type { Chain, MachineRelease, Replay, ReplayOptions } from 'decoraft/internal/features/replay';
 import { mkdtemp } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
+import { interceptStartNode, type Program } from 'decoraft/internal/node';
 import { join } from 'pathe';
 import { type CliCommand, EXIT, type ExitCode, parseText, type Terminal } from '../command.js';
 import { readEnvFile } from '../credentials.js';

@@ -1,5 +1,7 @@
 import { escapeControls } from 'decoraft/internal/base';
 import { Option } from 'commander';
+import { hasErasures } from 'decoraft/internal/features/erasure';
+import type { Span } from 'decoraft/internal/features/repair';
 import {
   compareKeys,
   DEFAULT_GROUP,
@@ -13,14 +15,12 @@ import {
 import {
   type Chain,
   findStart,
-  hasErasures,
   openSource,
   formatTime,
-  type Program,
   type Replay,
   type ReplayedCommand,
-  type Span,
-} from 'decoraft/internal/replay';
+} from 'decoraft/internal/features/replay';
+import type { Program } from 'decoraft/internal/node';
 import { formatValue, selectChoice, toCall } from '../cluster/machines.js';
 import { EXIT, type ExitCode, parseText } from '../command.js';
 import { formatCount, formatNumber } from '../output.js';
@@ -159,7 +159,7 @@ async function warnOfErasures(
 
 /** A data directory has only the parts of its node. Without the others, no build may be approved. */
 function assertChildren({ replica }: Replay, spans: readonly Span[]): void {
-  for (const { group } of replica.split.children) getLastSpan(spans, group);
+  for (const { group } of replica.features.ownership.children) getLastSpan(spans, group);
 }
 
 function getLastSpan(spans: readonly Span[], group: string): Span {
@@ -204,7 +204,7 @@ async function list(run: Run, spans: readonly Span[]): Promise<void> {
           );
         }
       }
-      children.push(...replay.replica.split.children);
+      children.push(...replay.replica.features.ownership.children);
     });
   }
   for (const { group } of children) getLastSpan(spans, group);
@@ -298,12 +298,13 @@ async function get(
       );
       const queries = choices.filter(({ operation }) => operation.kind === 'qry' && !isIndex(operation));
       const { args, key, machine, operation } = toCall(selectChoice(queries, 'qry', name), texts);
-      const { machines, split } = replay.replica;
-      const route = split.findRoute({ machine: machines.translateId(machineId(machine)), key });
-      const holder = split.children.find((one) => one.group === route);
+      const { machines } = replay.replica;
+      const { ownership } = replay.replica.features;
+      const route = ownership.findRoute({ machine: machines.translateId(machineId(machine)), key });
+      const holder = ownership.children.find((one) => one.group === route);
       if (holder) return { values: [], children: [holder] };
       const value = replay.query(machine, operation, args);
-      return { values: [value], children: operation === LIST_KEYS.id ? split.children : [] };
+      return { values: [value], children: operation === LIST_KEYS.id ? ownership.children : [] };
     },
   );
   const all: unknown[] = values;

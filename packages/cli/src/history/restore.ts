@@ -1,12 +1,12 @@
+import { hasErasures } from 'decoraft/internal/features/erasure';
 import { DEFAULT_GROUP } from 'decoraft/internal/protocol';
 import {
   formatTime,
-  hasErasures,
   openSource,
   readHead,
   type Selection,
   type Source,
-} from 'decoraft/internal/replay';
+} from 'decoraft/internal/features/replay';
 import { restoreBackup, type RestoreResult } from 'decoraft/server';
 import { describeFailedCleanups } from '../cluster/erase.js';
 import { parseAddress, parseText } from '../command.js';

@@ -1,3 +1,4 @@
+import type { Span } from 'decoraft/internal/features/repair';
 import { DEFAULT_GROUP, getRootGroup } from 'decoraft/internal/protocol';
 import {
   findChain,
@@ -6,11 +7,10 @@ import {
   locate,
   type MachineRelease,
   openSource,
-  type Program,
   selectAll,
   type Selection,
-  type Span,
-} from 'decoraft/internal/replay';
+} from 'decoraft/internal/features/replay';
+import type { Program } from 'decoraft/internal/node';
 import { type Invocation, withReplay } from './history-command.js';
 
 export interface SpanFlags extends Selection {

@@ -7,7 +7,7 @@ import {
   type OrderedKey,
 } from 'decoraft/internal/base';
 import { canonicalKey, type MachineId } from 'decoraft/internal/protocol';
-import { copyGraph, type Replay } from 'decoraft/internal/replay';
+import { copyGraph, type Replay } from 'decoraft/internal/features/replay';
 import { inspect, isDeepStrictEqual } from 'node:util';
 
 const MAX_VALUE_LENGTH = 200;

@@ -1,5 +1,5 @@
 import { useState } from 'preact/hooks';
-import type { Cluster, LiveQuery } from '../../src/client/index.js';
+import type { Cluster, LiveQuery } from '../../src/toolkit/client/index.js';
 import {
   checkArguments,
   describeSchema,
@@ -14,8 +14,12 @@ import {
   takesEntityKey,
   toInternalCall,
   toJson,
-} from '../../src/protocol/index.js';
-import { type ReflectedMachine, REFLECTION_SERVICE, ReflectionClient } from '../../src/service/client.js';
+} from '../../src/toolkit/protocol/index.js';
+import {
+  type ReflectedMachine,
+  REFLECTION_SERVICE,
+  ReflectionClient,
+} from '../../src/toolkit/service/client.js';
 import { Badge, Placeholder } from '../components.js';
 import type { ViewProps } from '../connection.js';
 import { type Loaded, settle, useLive, usePoll } from '../hooks.js';

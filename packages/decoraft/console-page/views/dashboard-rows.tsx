@@ -6,7 +6,7 @@ import {
   type PageRecord,
   type ScanRecord,
   type TableRecord,
-} from '../../src/dashboard/index.js';
+} from '../../src/toolkit/dashboard/index.js';
 import { formatNumber } from '../components.js';
 import { type Loaded, settle } from '../hooks.js';
 

@@ -7,7 +7,7 @@ import {
   type FactRecord,
   formatDuration,
   formatRelativeTime,
-} from '../../src/dashboard/index.js';
+} from '../../src/toolkit/dashboard/index.js';
 import { Badge, formatNumber, formatShortTime, formatTime } from '../components.js';
 import { resolveLink } from '../links.js';
 

@@ -9,7 +9,7 @@ import {
   type RowRecord,
   runAction,
   type TableRecord,
-} from '../../src/dashboard/index.js';
+} from '../../src/toolkit/dashboard/index.js';
 import { Badge, type Column, Dialog, formatNumber, Placeholder, Table } from '../components.js';
 import { CHANGE_TIMEOUT_MS, type ViewProps } from '../connection.js';
 import { settle } from '../hooks.js';

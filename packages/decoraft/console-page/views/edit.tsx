@@ -1,5 +1,5 @@
 import { useState } from 'preact/hooks';
-import { type EditableValue, toEditCall } from '../../src/protocol/index.js';
+import { type EditableValue, toEditCall } from '../../src/toolkit/protocol/index.js';
 import { Dialog } from '../components.js';
 import { CHANGE_TIMEOUT_MS, type ViewProps } from '../connection.js';
 import { type Loaded, settle, usePoll } from '../hooks.js';

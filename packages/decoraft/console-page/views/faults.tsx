@@ -1,13 +1,13 @@
-import type { GroupRecord } from '../../src/console/records.js';
+import type { GroupRecord } from '../../src/features/console/records.js';
 import {
   describeFault,
   type FaultReport,
   formatSkipCommand,
   type ReportedCall,
   type UndecidedCall,
-} from '../../src/protocol/index.js';
+} from '../../src/toolkit/protocol/index.js';
 import { CallText, formatTime, Placeholder } from '../components.js';
-import { CHANGE_TIMEOUT_MS, type ViewProps } from '../connection.js';
+import { openAdmin, type ViewProps } from '../connection.js';
 import { usePoll } from '../hooks.js';
 import { toLink } from '../links.js';
 import type { Problem } from './overview.js';
@@ -29,12 +29,8 @@ export function listFaultProblems({ faultyMethods, name, undecidedIndex }: Group
   ];
 }
 
-export function Faults({ group, service }: ViewProps) {
-  const source = usePoll(
-    () => service.with({ timeoutMs: CHANGE_TIMEOUT_MS }).faults(group.name),
-    [],
-    POLL_MS,
-  );
+export function Faults({ cluster, group }: ViewProps) {
+  const source = usePoll(() => openAdmin(cluster, group.name).listFaults(), [], POLL_MS);
   const { failed = [], undecided, unreachable = [] } = source.value ?? {};
   return (
     <>

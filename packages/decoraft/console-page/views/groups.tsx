@@ -1,4 +1,4 @@
-import type { GroupRecord, MemberProgress } from '../../src/console/records.js';
+import type { GroupRecord, MemberProgress } from '../../src/features/console/records.js';
 import { Badge, Figures, formatNumber, Table } from '../components.js';
 import type { ViewProps } from '../connection.js';
 

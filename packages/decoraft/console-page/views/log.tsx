@@ -1,5 +1,5 @@
 import { useState } from 'preact/hooks';
-import type { CommandRecord } from '../../src/console/records.js';
+import type { CommandRecord } from '../../src/features/console/records.js';
 import { CallText, Dialog, formatNumber, formatTime, Json, Table } from '../components.js';
 import type { ViewProps } from '../connection.js';
 import { usePoll } from '../hooks.js';

@@ -1,13 +1,16 @@
 import { useState } from 'preact/hooks';
-import type { MemberProgress } from '../../src/console/records.js';
-import { DEFAULT_GROUP } from '../../src/protocol/index.js';
+import type { MemberProgress } from '../../src/features/console/records.js';
+import { DEFAULT_GROUP } from '../../src/toolkit/protocol/index.js';
 import { Dialog, Table } from '../components.js';
-import { CHANGE_TIMEOUT_MS, type ViewProps } from '../connection.js';
+import { openAdmin, type ViewProps } from '../connection.js';
 import { getMemberColumns, isUp } from './groups.js';
 
 const CHANGES = {
   promote: ['Add as voter', 'The learner votes as soon as it has caught up.'],
-  transfer: ['Make leader', 'Commands pause for a moment. Clients follow the new leader by themselves.'],
+  transferLeadership: [
+    'Make leader',
+    'Commands pause for a moment. Clients follow the new leader by themselves.',
+  ],
   remove: ['Remove', 'The node stops serving this group. It can only return with an empty data directory.'],
 } as const;
 
@@ -44,7 +47,7 @@ function AddMember({ group: { members } }: Pick<ViewProps, 'group'>) {
   );
 }
 
-export function Members({ group, node, service }: ViewProps) {
+export function Members({ cluster, group, node }: ViewProps) {
   const [change, setChange] = useState<Change | undefined>(undefined);
   const renderButton = (kind: Change['kind'], { id }: MemberProgress, isPossible: boolean) => (
     <button
@@ -59,7 +62,7 @@ export function Members({ group, node, service }: ViewProps) {
   const renderActions = (member: MemberProgress) => (
     <>
       {renderButton(
-        member.role === 'learner' ? 'promote' : 'transfer',
+        member.role === 'learner' ? 'promote' : 'transferLeadership',
         member,
         isUp(member) && member.id !== group.leader,
       )}{' '}
@@ -85,10 +88,7 @@ export function Members({ group, node, service }: ViewProps) {
           title={`Member ${change.id} of group ${group.name}`}
           isFinal={change.kind === 'remove'}
           onClose={() => setChange(undefined)}
-          action={[
-            CHANGES[change.kind][0],
-            () => service.with({ timeoutMs: CHANGE_TIMEOUT_MS })[change.kind](group.name, change.id),
-          ]}
+          action={[CHANGES[change.kind][0], () => openAdmin(cluster, group.name)[change.kind](change.id)]}
         >
           <p>{CHANGES[change.kind][1]}</p>
         </Dialog>

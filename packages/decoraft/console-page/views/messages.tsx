@@ -1,8 +1,8 @@
 import { useState } from 'preact/hooks';
-import type { GroupRecord } from '../../src/console/records.js';
-import type { MessageRecord, MessageSelection } from '../../src/protocol/index.js';
+import type { GroupRecord } from '../../src/features/console/records.js';
+import type { MessageRecord, MessageSelection } from '../../src/toolkit/protocol/index.js';
 import { CallText, Dialog, formatNumber, formatTime, Table } from '../components.js';
-import { CHANGE_TIMEOUT_MS, type ViewProps } from '../connection.js';
+import { openAdmin, type ViewProps } from '../connection.js';
 import { usePoll } from '../hooks.js';
 import { toLink } from '../links.js';
 import type { Problem } from './overview.js';
@@ -60,7 +60,7 @@ const renderCall = ({ args, command, error, reached }: MessageRecord) => (
   </>
 );
 
-function MessageTable({ group, service, state }: ViewProps & { readonly state: State }) {
+function MessageTable({ cluster, group, service, state }: ViewProps & { readonly state: State }) {
   const [change, setChange] = useState<Change>();
   const source = usePoll(() => service.messages(group.name, { state }), [change]);
   const { count = 0, dropped = [], lastId = 0, records } = source.value ?? {};
@@ -73,7 +73,7 @@ function MessageTable({ group, service, state }: ViewProps & { readonly state: S
       </>
     ));
   const resolve = ({ action, from, to }: Change) =>
-    service.with({ timeoutMs: CHANGE_TIMEOUT_MS }).resolveMessages(group.name, action, { state, from, to });
+    openAdmin(cluster, group.name).resolveMessages(action, { state, from, to });
   return (
     <section>
       <h2>{describeCount(state, count)}</h2>

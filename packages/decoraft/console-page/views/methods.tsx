@@ -1,5 +1,5 @@
 import { useState } from 'preact/hooks';
-import { getNodeName } from '../../src/protocol/index.js';
+import { getNodeName } from '../../src/toolkit/protocol/index.js';
 import { Badge, type Column, Figures, formatNumber, Table } from '../components.js';
 import type { ViewProps } from '../connection.js';
 import { settle, usePoll } from '../hooks.js';

@@ -4,9 +4,9 @@ import {
   type NamedSubscriptionRecord,
   type OldestEventRecord,
   skipNamedEvent,
-} from '../../src/client/index.js';
-import { formatDuration } from '../../src/dashboard/index.js';
-import { CONFIGURATION_NAME, ConfigurationClient } from '../../src/service/client.js';
+} from '../../src/toolkit/client/index.js';
+import { formatDuration } from '../../src/toolkit/dashboard/index.js';
+import { CONFIGURATION_NAME, ConfigurationClient } from '../../src/toolkit/service/client.js';
 import { Badge, Dialog, formatNumber, Table } from '../components.js';
 import type { ViewProps } from '../connection.js';
 import { useLive, usePoll } from '../hooks.js';

@@ -1,5 +1,5 @@
-import type { GroupRecord } from '../../src/console/records.js';
-import type { DashboardRecord } from '../../src/dashboard/index.js';
+import type { GroupRecord } from '../../src/features/console/records.js';
+import type { DashboardRecord } from '../../src/toolkit/dashboard/index.js';
 import { Badge, formatNumber } from '../components.js';
 import type { ViewProps } from '../connection.js';
 import { toDashboardLink, toLink } from '../links.js';

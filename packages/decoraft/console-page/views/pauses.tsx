@@ -1,14 +1,11 @@
 import { useState } from 'preact/hooks';
-import type { GroupRecord, TimerList } from '../../src/console/records.js';
+import type { GroupRecord } from '../../src/features/console/records.js';
+import { PAUSE_SERVICE, PauseServiceClient } from '../../src/features/pauses/client.js';
+import type { PauseState } from '../../src/features/pauses/pause.service.js';
 import { Badge, Dialog, Table } from '../components.js';
-import { CHANGE_TIMEOUT_MS, type ViewProps } from '../connection.js';
+import { toChangeOptions, type ViewProps } from '../connection.js';
+import { usePoll } from '../hooks.js';
 import { toLink } from '../links.js';
-
-type Machine = TimerList['machines'][number];
-
-interface Props extends Pick<ViewProps, 'cluster' | 'service'> {
-  readonly machines: readonly Machine[];
-}
 
 export function listPauseProblems({ name, pausedMachines }: GroupRecord) {
   if (pausedMachines.length === 0) return [];
@@ -16,17 +13,20 @@ export function listPauseProblems({ name, pausedMachines }: GroupRecord) {
   return [{ tone: 'warn', source: 'Paused', subject: name, message, link: toLink('timers', name) } as const];
 }
 
-const getVerb = ({ isPaused }: Machine): string => (isPaused ? 'Resume' : 'Pause');
+const getVerb = ({ isPaused }: PauseState): string => (isPaused ? 'Resume' : 'Pause');
 
-const renderState = ({ isPaused }: Machine) =>
+const renderState = ({ isPaused }: PauseState) =>
   isPaused ? <Badge tone="warn">paused</Badge> : <Badge tone="good">running</Badge>;
 
 /** Pauses and resumes the background work of each machine. */
-export function Pauses({ cluster, machines, service }: Props) {
-  const [selected, select] = useState<Machine | undefined>(undefined);
-  const toggle = ({ isPaused, name }: Machine): Promise<void> =>
-    service.with({ timeoutMs: CHANGE_TIMEOUT_MS }).setPaused(cluster.groupName, name, !isPaused);
-  const renderButton = (machine: Machine) => (
+export function Pauses({ cluster, group }: Pick<ViewProps, 'cluster' | 'group'>) {
+  const open = (name: string) => new PauseServiceClient(cluster, PAUSE_SERVICE, toChangeOptions(name));
+  const source = usePoll(() => open(group.name).list());
+  const [selected, select] = useState<PauseState | undefined>(undefined);
+  // Only the root of a split group takes the order.
+  const toggle = ({ isPaused, name }: PauseState) =>
+    open(cluster.groupName)[isPaused ? 'resume' : 'pause'](name);
+  const renderButton = (machine: PauseState) => (
     <button aria-label={`${getVerb(machine)} ${machine.name}`} onClick={() => select(machine)}>
       {getVerb(machine)}…
     </button>
@@ -35,7 +35,8 @@ export function Pauses({ cluster, machines, service }: Props) {
     <>
       <Table
         class="flexible"
-        rows={machines}
+        source={source}
+        rows={source.value}
         getKey={({ name }) => name}
         columns={[
           ['Machine', 'text lead name', ({ name }) => name],

@@ -1,11 +1,11 @@
-import { PlacementServiceClient } from '../../src/placement/generated/placement-service.client.js';
+import { PlacementServiceClient } from '../../src/features/placement/generated/placement-service.client.js';
 import {
   describeMove,
   type NodeOverview,
   PLACEMENT_NAME,
   selectGroups,
-} from '../../src/placement/records.js';
-import { describeShare } from '../../src/placement/splits.js';
+} from '../../src/features/placement/records.js';
+import { describeShare } from '../../src/features/placement/splits.js';
 import { Badge, formatNumber, Placeholder, Table } from '../components.js';
 import type { ViewProps } from '../connection.js';
 import { usePoll } from '../hooks.js';

@@ -1,10 +1,10 @@
 import { useState } from 'preact/hooks';
-import type { RollbackStep } from '../../src/protocol/index.js';
+import type { RollbackStep } from '../../src/toolkit/protocol/index.js';
 import { Dialog } from '../components.js';
-import { CHANGE_TIMEOUT_MS, type ViewProps } from '../connection.js';
+import { openAdmin, type ViewProps } from '../connection.js';
 import { usePoll } from '../hooks.js';
 
-interface RollbackProps extends Pick<ViewProps, 'cluster' | 'service'> {
+interface RollbackProps extends Pick<ViewProps, 'cluster'> {
   readonly isUndo: boolean;
 }
 
@@ -19,19 +19,17 @@ export function RollbackButton(props: RollbackProps) {
   );
 }
 
-function RollbackDialog({
-  cluster,
-  isUndo,
-  onClose,
-  service,
-}: RollbackProps & { readonly onClose: () => void }) {
+function RollbackDialog({ cluster, isUndo, onClose }: RollbackProps & { readonly onClose: () => void }) {
   const { groupName } = cluster;
   const to = isUndo ? 'newest' : undefined;
-  const { error, value: steps } = usePoll(() => service.rollBack(groupName, { to, isDryRun: true }), []);
+  const { error, value: steps } = usePoll(
+    () => openAdmin(cluster, groupName).rollBack({ to, isDryRun: true }),
+    [],
+  );
   const isDue = steps?.some((step) => step.from !== step.to);
   const isPossible = isDue && steps?.every(({ refusal }) => refusal === undefined);
   const confirm = async (): Promise<void> => {
-    await service.with({ timeoutMs: CHANGE_TIMEOUT_MS }).rollBack(groupName, { to });
+    await openAdmin(cluster, groupName).rollBack({ to });
   };
   return (
     <Dialog

@@ -6,7 +6,7 @@ import {
   type RunChange,
   RunControl,
   type RunFilter,
-} from '../../src/dashboard/index.js';
+} from '../../src/features/workflows/dashboard/run-control.js';
 import { Dialog } from '../components.js';
 import { CHANGE_TIMEOUT_MS, type ViewProps } from '../connection.js';
 import { settle } from '../hooks.js';

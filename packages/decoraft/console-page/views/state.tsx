@@ -1,16 +1,16 @@
 /** The state that a group keeps in addition to its machines. */
 import { RollbackButton } from './rollback.js';
 import { useState } from 'preact/hooks';
-import { MAX_ROWS, type VersionRecord } from '../../src/console/records.js';
-import { formatDuration } from '../../src/dashboard/index.js';
-import { CONFIGURATION_NAME, ConfigurationClient } from '../../src/service/client.js';
+import { MAX_ROWS, type VersionRecord } from '../../src/features/console/records.js';
+import { formatDuration } from '../../src/toolkit/dashboard/index.js';
+import { CONFIGURATION_NAME, ConfigurationClient } from '../../src/toolkit/service/client.js';
 import { Badge, CallText, Dialog, Figures, formatNumber, formatTime, Table } from '../components.js';
-import { CHANGE_TIMEOUT_MS, type ViewProps } from '../connection.js';
+import { openAdmin, type ViewProps } from '../connection.js';
 import { useLive, usePoll } from '../hooks.js';
 import { NamedSubscriptions } from './named-subscriptions.js';
 import { Pauses } from './pauses.js';
 
-export function Sessions({ cluster, group, service }: ViewProps) {
+export function Sessions({ cluster, group }: ViewProps) {
   const { live } = new ConfigurationClient(cluster, CONFIGURATION_NAME);
   /** The last session of each previous page. */
   const [ends, setEnds] = useState<readonly number[]>([]);
@@ -74,10 +74,7 @@ export function Sessions({ cluster, group, service }: ViewProps) {
           title={`End the sessions of ${selected}?`}
           isFinal
           onClose={() => setIsEnding(false)}
-          action={[
-            'End',
-            () => service.with({ timeoutMs: CHANGE_TIMEOUT_MS }).endSessions(cluster.groupName, selected),
-          ]}
+          action={['End', () => openAdmin(cluster, cluster.groupName).endSessions(selected)]}
         >
           <p>
             Its subscriptions end and its locks are released. It can open new sessions until you revoke it.
@@ -135,7 +132,7 @@ export function Sessions({ cluster, group, service }: ViewProps) {
 
 export function Timers({ cluster, group, service }: ViewProps) {
   const source = usePoll(() => service.timers(group.name));
-  const { count, machines, next, nowMs = 0 } = source.value ?? {};
+  const { count, next, nowMs = 0 } = source.value ?? {};
   const renderDue = ({ timeMs }: { timeMs: number }) =>
     nowMs - timeMs > 1_000 ? (
       <span class="bad">{formatDuration(nowMs - timeMs)} late</span>
@@ -145,7 +142,7 @@ export function Timers({ cluster, group, service }: ViewProps) {
   return (
     <>
       <Figures values={{ Scheduled: count, Next: next?.[0] && renderDue(next[0]) }} />
-      {machines && <Pauses cluster={cluster} service={service} machines={machines} />}
+      <Pauses cluster={cluster} group={group} />
       <Table
         source={source}
         rows={next}
@@ -225,9 +222,9 @@ export function Versions({ cluster, group, service }: ViewProps) {
       {applications && (
         <div class="toolbar">
           <button onClick={() => setVerb(offered)}>{offered} upgrades…</button>
-          <RollbackButton cluster={cluster} service={service} isUndo={false} />
+          <RollbackButton cluster={cluster} isUndo={false} />
           {applications.some(({ rolledBackFrom }) => rolledBackFrom) && (
-            <RollbackButton cluster={cluster} service={service} isUndo />
+            <RollbackButton cluster={cluster} isUndo />
           )}
         </div>
       )}
@@ -236,11 +233,7 @@ export function Versions({ cluster, group, service }: ViewProps) {
           title={`${verb} upgrades?`}
           isFinal={verb === 'Release'}
           onClose={() => setVerb('')}
-          action={[
-            verb,
-            () =>
-              service.with({ timeoutMs: CHANGE_TIMEOUT_MS }).holdUpgrades(cluster.groupName, verb === 'Hold'),
-          ]}
+          action={[verb, () => openAdmin(cluster, cluster.groupName).setUpgradesHeld(verb === 'Hold')]}
         >
           <p>
             {verb === 'Hold'

@@ -13,7 +13,7 @@ export {
   onAbort,
   Secret,
   toLogValue,
-} from '../base/index.js';
+} from '../toolkit/base/index.js';
 export {
   type CallOptions,
   type ClientCredentials,
@@ -49,8 +49,8 @@ export {
   type Unsubscribe,
   webSocketDialer,
   type WorkflowClient,
-} from '../client/index.js';
-export { type Consistency, fromRunError, isRejected, type RunStatus } from '../protocol/index.js';
+} from '../toolkit/client/index.js';
+export { type Consistency, fromRunError, isRejected, type RunStatus } from '../toolkit/protocol/index.js';
 export {
   CONFIGURATION_NAME,
   ConfigurationClient,
@@ -60,4 +60,4 @@ export {
   MasterClient,
   REFLECTION_SERVICE,
   ReflectionClient,
-} from '../service/client.js';
+} from '../toolkit/service/client.js';

@@ -5,7 +5,7 @@
  *
  * @module
  */
-export type { Secret } from '../base/index.js';
+export type { Secret } from '../toolkit/base/index.js';
 export {
   combineClients,
   type CombinedClients,
@@ -20,4 +20,4 @@ export {
   type Subscription,
   type Unsubscribe,
   WorkflowClient,
-} from '../client/index.js';
+} from '../toolkit/client/index.js';

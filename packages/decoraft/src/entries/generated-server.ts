@@ -5,7 +5,7 @@
  *
  * @module
  */
-export { defineService } from '../service/index.js';
-export { Application, defineOperations } from '../state-machine/index.js';
+export { defineService } from '../toolkit/service/index.js';
+export { Application, defineOperations } from '../toolkit/state-machine/index.js';
 // For the built-in collections and their release files: see `state-machine/replica/machines/without-rollback.ts`.
-export { dependOnKey, invalidateKey } from '../state-machine/index.js';
+export { dependOnKey, invalidateKey } from '../toolkit/state-machine/index.js';

@@ -24,7 +24,7 @@ export {
   Secret,
   type VectorClock,
   vectorClock,
-} from '../base/index.js';
+} from '../toolkit/base/index.js';
 export {
   createDashboard,
   type Dashboard,
@@ -36,7 +36,7 @@ export {
   type DashboardRequest,
   type DashboardRow,
   type DashboardSubject,
-} from '../dashboard/index.js';
+} from '../toolkit/dashboard/index.js';
 export {
   canonicalKey,
   type IndexEntries,
@@ -48,11 +48,10 @@ export {
   type SessionId,
   type TimerId,
   type Unchecked,
-} from '../protocol/index.js';
-export { rpc, RpcService } from '../service/index.js';
+} from '../toolkit/protocol/index.js';
+export { rpc, RpcService } from '../toolkit/service/index.js';
 export {
   type AccessRule,
-  type CallStep,
   cmd,
   type CommandContext,
   type CommandOptions,
@@ -65,10 +64,7 @@ export {
   type QueryOptions,
   ref,
   type RowMigrations,
-  type ServiceStepOptions,
-  signal,
   StateMachine,
-  type Steps,
   sub,
   table,
   type Table,
@@ -76,6 +72,4 @@ export {
   type TableIndexRange,
   type TableOptions,
   type TablePage,
-  Workflow,
-  workflow,
-} from '../state-machine/index.js';
+} from '../toolkit/state-machine/index.js';

@@ -19,4 +19,4 @@ export {
   type MembershipView,
   Observer,
   type StopListening,
-} from '../membership/index.js';
+} from '../features/membership/index.js';

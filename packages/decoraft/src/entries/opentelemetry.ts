@@ -16,9 +16,9 @@ import {
   SpanStatusCode,
   trace,
 } from '@opentelemetry/api';
-import { DecoraftError } from '../base/index.js';
-import type { Interceptor } from '../client/index.js';
-import type { ServerInterceptor } from '../server/index.js';
+import { DecoraftError } from '../toolkit/base/index.js';
+import type { Interceptor } from '../toolkit/client/index.js';
+import type { ServerInterceptor } from '../toolkit/rpc/server/index.js';
 
 /**
  * For the `interceptors` of `connect`: one span per call, including its retries. The span of a stream or

@@ -6,29 +6,24 @@
  *
  * @module
  */
+export { Membership, type MembershipOptions } from '../features/membership/server/index.js';
+export type { LogStore } from '../toolkit/raft/index.js';
+export type { Service } from '../toolkit/rpc/index.js';
+export { RpcServer, type RpcServerOptions } from '../toolkit/rpc/server/index.js';
 export {
   addHealth,
-  addMonitor,
   addReflection,
-  assembleNode,
-  durableReplicaStore,
-  durableStorage,
+  type Feature,
   type JoinOptions,
-  type LogStore,
-  Membership,
-  type MembershipOptions,
-  memoryReplicaStore,
-  memoryStorage,
-  type Monitor,
-  type MonitorOptions,
-  type NodeDescription,
-  type NodeLog,
-  type NodePorts,
   RaftService,
   type RaftServiceOptions,
+} from '../toolkit/server/index.js';
+export {
+  durableReplicaStore,
+  durableStorage,
+  memoryReplicaStore,
+  memoryStorage,
+  type NodeLog,
   type ReplicaStore,
-  RpcServer,
-  type RpcServerOptions,
-  type Service,
   type Storage,
-} from '../server/index.js';
+} from '../toolkit/storage/index.js';

@@ -3,41 +3,41 @@
  *
  * @module
  */
-export { Files, FilesClient, type FilesOptions, sendFile, type SendFileOptions } from '../files/index.js';
 export {
-  type Authenticate,
+  Files,
+  FilesClient,
+  type FilesOptions,
+  sendFile,
+  type SendFileOptions,
+} from '../features/files/index.js';
+export type { Logger } from '../toolkit/base/index.js';
+export {
   type BackupDescription,
   type BackupOptions,
-  type CallContext,
-  ClusterAdmin,
-  type ClusterSurvey,
-  createFunctionService,
-  createSecret,
-  createToken,
-  type DecoraftNode,
-  type GroupDescription,
-  type GroupLimitOptions,
-  type HttpHandler,
-  type Logger,
-  type MessageRecord,
-  type NodeOptions,
-  type NodeSettings,
-  type ObjectStore,
-  type OpenIdOptions,
-  type Peers,
-  type PlacementOptions,
-  type Quotas,
-  restoreBackup,
-  type RestoreOptions,
-  type RestoreResult,
-  type ServerInterceptor,
-  type ServerRequest,
-  ShardWeights,
-  startNode,
-  stderrLogger,
   takeBackup,
   type TakeBackupOptions,
+} from '../features/backup/index.js';
+export type { GroupDescription, PlacementOptions } from '../features/placement/index.js';
+export type { RestoreOptions, RestoreResult } from '../features/replay/index.js';
+export { ShardWeights } from '../features/sharding/server.js';
+export type { NodeSettings } from '../toolkit/host/index.js';
+export { type DecoraftNode, type NodeOptions, restoreBackup, startNode } from '../node/index.js';
+export type { GroupLimitOptions, MessageRecord } from '../toolkit/protocol/index.js';
+export { type CallContext, createFunctionService, withContext } from '../toolkit/rpc/index.js';
+export {
+  type Authenticate,
+  createSecret,
+  createToken,
+  type HttpHandler,
+  type OpenIdOptions,
+  type Quotas,
+  type ServerInterceptor,
+  type ServerRequest,
+  stderrLogger,
   type TokenOptions,
-  withContext,
-} from '../server/index.js';
-export { entities, type Entities, renamed } from '../state-machine/index.js';
+} from '../toolkit/rpc/server/index.js';
+export { ClusterAdmin, type ClusterSurvey, type Peers } from '../toolkit/server/index.js';
+export type { ObjectStore } from '../toolkit/storage/index.js';
+export { entities, type Entities, renamed } from '../toolkit/state-machine/index.js';
+export { assembleNode, type NodeDescription } from '../node/index.js';
+export type { NodePorts } from '../toolkit/server/index.js';

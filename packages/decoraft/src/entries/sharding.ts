@@ -18,4 +18,4 @@ export {
   ShardWeightsClient,
   SLOT_COUNT,
   type SlotRange,
-} from '../sharding/index.js';
+} from '../features/sharding/index.js';

@@ -1,28 +1,30 @@
-import { type Clock, createDeferred, createInstances, DecoraftError } from '../../base/index.js';
-import { DASHBOARD_SERVICE } from '../../dashboard/index.js';
-import { Dashboards } from '../../dashboard/server.js';
-import type { HttpHandlers } from '../../http/index.js';
-import type { PlacementOverview } from '../../placement/index.js';
-import { API_PATH, DEFAULT_GROUP, groupServiceName } from '../../protocol/index.js';
-import { type Service, toUrgentService } from '../../rpc/index.js';
-import { RpcServer } from '../../rpc/server/index.js';
+import { createDeferred, createInstances, DecoraftError } from '../toolkit/base/index.js';
+import { DASHBOARD_SERVICE } from '../toolkit/dashboard/index.js';
+import { Dashboards } from '../toolkit/dashboard/server.js';
+import { createHttpApi, type HttpHandlers } from '../features/http/index.js';
 import {
-  Health,
-  HEALTH_SERVICE,
-  type HealthStatus,
-  type HostedMachine,
-  Reflection,
-  REFLECTION_SERVICE,
-} from '../../service/standard/index.js';
-import { NodeGroups, type ServedGroup } from '../group/node-groups.js';
-import type { NodePorts } from '../group/options.js';
-import { findListedAddress, parsePeers, type Peers } from '../group/peers.js';
-import type { RaftService } from '../group/raft-service.js';
-import { StartChecks } from '../group/start-checks.js';
-import { addMonitor, type Monitor } from '../monitoring/monitor.js';
-import { Declarations } from '../placement/declarations.js';
-import { NodePlacement } from '../placement/node-placement.js';
-import { createHttpApi } from './http.js';
+  Declarations,
+  NodeGroups,
+  NodePlacement,
+  type PlacementOverview,
+} from '../features/placement/index.js';
+import { API_PATH, DEFAULT_GROUP } from '../toolkit/protocol/index.js';
+import type { Service } from '../toolkit/rpc/index.js';
+import { RpcServer } from '../toolkit/rpc/server/index.js';
+import type { Health } from '../toolkit/service/standard/index.js';
+import { addMonitor, type Monitor } from '../features/monitoring/index.js';
+import {
+  addHealth,
+  findListedAddress,
+  type NodePorts,
+  parsePeers,
+  type Peers,
+  type RaftService,
+  reflect,
+  type ServedGroup,
+  StartChecks,
+} from '../toolkit/server/index.js';
+import { FEATURE_STATES, listFeatures } from './features.js';
 import type { NodeDescription, ServiceRegistration } from './options.js';
 
 /**
@@ -52,60 +54,6 @@ function registerServices(
 /** A service may also have a field named `service`, but only a service has `methods`. */
 function isRegistration(given: Service | ServiceRegistration): given is ServiceRegistration {
   return 'service' in given && !('methods' in given);
-}
-
-export interface StandardServicesOptions {
-  readonly server: RpcServer;
-  /** Returns the current Raft groups of the server; none by default. */
-  readonly groups?: () => Iterable<RaftService>;
-  /** The system clock by default. */
-  readonly clock?: Clock;
-}
-
-/**
- * Adds the health service {@link HEALTH_SERVICE} to a server. A registered service is `serving`. A Raft group
- * and its machines are while this node takes part in it and has a leader. The server as a whole is while all
- * its groups are.
- *
- * @returns The service, to `set` further statuses and to `drain` it before the server closes.
- */
-export function addHealth({ clock, groups = () => [], server }: StandardServicesOptions): Health {
-  const health = new Health({
-    statusOf: (service) => getStatus(service, server, [...groups()]),
-    ...(clock && { clock }),
-  });
-  server.register(HEALTH_SERVICE, toUrgentService(health));
-  return health;
-}
-
-/**
- * Adds the reflection service {@link REFLECTION_SERVICE} to a server, which lists its services and machines.
- */
-export function addReflection({ groups = () => [], server }: StandardServicesOptions): void {
-  reflect(server, groups);
-}
-
-function reflect(server: RpcServer, groups: () => Iterable<ServedGroup>): void {
-  const machines = (): readonly HostedMachine[] =>
-    [...groups()].flatMap(({ group, machines: hosted }) =>
-      [...hosted].map(([name, machine]) => ({ name, group, machine })),
-    );
-  server.register(REFLECTION_SERVICE, new Reflection({ services: () => server.services(), machines }));
-}
-
-function getStatus(service: string, server: RpcServer, groups: readonly RaftService[]): HealthStatus {
-  if (service === '') return toHealthStatus(groups.every((raft) => raft.isServing));
-  const own = groups.find(({ group }) => groupServiceName(group) === service);
-  if (own) return toHealthStatus(own.isServing);
-  if (server.services().some(({ name }) => name === service)) return 'serving';
-  const hostingGroups = groups.filter(({ machines }) => machines.has(service));
-  return hostingGroups.length === 0
-    ? 'unknown'
-    : toHealthStatus(hostingGroups.every((raft) => raft.isServing));
-}
-
-function toHealthStatus(isServing: boolean): HealthStatus {
-  return isServing ? 'serving' : 'not-serving';
 }
 
 /** A running node. Changes of role, leader and term are events on `raft`. */
@@ -172,7 +120,7 @@ export async function assembleNode(
   onGroups?: (groups: DecoraftNode['groups']) => void,
 ): Promise<DecoraftNode> {
   const { machines, membership = false, onFatal, placement: placing = node.groups && {} } = node;
-  const declarations = new Declarations(node.groups ?? {}, node);
+  const declarations = new Declarations(node.groups ?? {}, node, FEATURE_STATES);
   const [stored] = (await ports.replicas?.list()) ?? [];
   if (stored !== undefined && !placing) {
     const message = `node ${node.id} has a replica of the group ${stored}; pass the option groups or placement`;
@@ -180,7 +128,8 @@ export async function assembleNode(
   }
   const server = createServer(node, ports);
   const advertise = node.advertise ?? findListedAddress(parsePeers(node.peers), node.id);
-  const groups = new NodeGroups({ node: { ...node, advertise }, ports, server });
+  const features = listFeatures(node.backup);
+  const groups = new NodeGroups({ node: { ...node, advertise, features }, ports, server });
   const raft = groups.add(DEFAULT_GROUP, { machines, membership, onFatal });
   onGroups?.(groups.all);
   const { clock } = ports;
@@ -193,7 +142,7 @@ export async function assembleNode(
   const listStaying = () => [...groups.all.values()].filter((group) => !placement?.isInTransit(group));
   const listServed = (): readonly ServedGroup[] => [raft, ...(placement?.listServed() ?? [])];
   // A placed group does not check itself, because its errors must stop the start of every node.
-  const checks = new StartChecks(server, ports.logger, () => placement?.listServed() ?? []);
+  const checks = new StartChecks(server, ports.logger, () => placement?.listServed() ?? [], features);
   const usePlacement = (): NodePlacement => {
     if (placement) return placement;
     throw new DecoraftError(

@@ -1,11 +1,10 @@
-import { is, isObject, parseOptions } from '../../base/index.js';
-import { checkNodeSettings } from '../../host/index.js';
-import { checkGroupLimitOptions } from '../../protocol/index.js';
-import { checkConnectionLimits } from '../../rpc/index.js';
-import { SERVER_TYPES } from '../../rpc/server/index.js';
-import type { JoinOptions } from '../group/join-cluster.js';
-import { GROUP_TYPES } from '../placement/declarations.js';
-import type { PlacementOptions } from '../placement/node-placement.js';
+import { is, isObject, parseOptions } from '../toolkit/base/index.js';
+import { GROUP_TYPES, type PlacementOptions } from '../features/placement/index.js';
+import { checkNodeSettings } from '../toolkit/host/index.js';
+import { checkGroupLimitOptions } from '../toolkit/protocol/index.js';
+import { checkConnectionLimits } from '../toolkit/rpc/index.js';
+import { SERVER_TYPES } from '../toolkit/rpc/server/index.js';
+import type { JoinOptions } from '../toolkit/server/index.js';
 import type { NodeOptions } from './options.js';
 
 const ADDRESSES = is.listOf(is.text, 'a list of addresses, or an object with seeds');

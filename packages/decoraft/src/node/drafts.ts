@@ -5,10 +5,10 @@
  */
 import { channel } from 'node:diagnostics_channel';
 import { runInNewContext } from 'node:vm';
-import { DecoraftError, getErrorMessage } from '../../base/index.js';
-import { type CurrentDrafts, isProduction, selectDrafts } from '../../project/index.js';
-import { isDebuggerOpen } from '../../sandbox/index.js';
-import { runPure } from '../../state-machine/index.js';
+import { DecoraftError, getErrorMessage } from '../toolkit/base/index.js';
+import { type CurrentDrafts, isProduction, selectDrafts } from '../toolkit/project/index.js';
+import { isDebuggerOpen } from '../toolkit/sandbox/index.js';
+import { runPure } from '../toolkit/state-machine/index.js';
 import type { DecoraftNode } from './assemble-node.js';
 
 const LOAD_TIMEOUT_MS = 10_000;

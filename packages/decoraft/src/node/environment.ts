@@ -1,8 +1,14 @@
 import { hostname, networkInterfaces } from 'node:os';
-import { DecoraftError } from '../../base/index.js';
-import { checkNodeName } from '../../protocol/index.js';
-import { formatAddress, isLoopback } from '../../rpc/index.js';
-import { findListedAddress, isWildcard, parsePeers, type Peers, splitAddress } from '../group/peers.js';
+import { DecoraftError } from '../toolkit/base/index.js';
+import { checkNodeName } from '../toolkit/protocol/index.js';
+import { formatAddress, isLoopback } from '../toolkit/rpc/index.js';
+import {
+  findListedAddress,
+  isWildcard,
+  parsePeers,
+  type Peers,
+  splitAddress,
+} from '../toolkit/server/index.js';
 
 /** The options that differ between deployments of one program. */
 export interface Placement {

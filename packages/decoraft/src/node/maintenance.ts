@@ -1,13 +1,13 @@
-import { DecoraftError } from '../../base/index.js';
+import { DecoraftError } from '../toolkit/base/index.js';
 import {
   forceNewCluster as force,
   type ForcedClusterPlan,
   planForcedCluster as plan,
   readStoredCluster,
   type StoredCluster,
-} from '../../host/index.js';
-import { memberRecord, toMemberId } from '../../protocol/index.js';
-import { nodeId } from '../../raft/index.js';
+} from '../toolkit/host/index.js';
+import { memberRecord, toMemberId } from '../toolkit/protocol/index.js';
+import { nodeId } from '../toolkit/raft/index.js';
 import {
   inspectDirectory,
   type InspectedDirectory,
@@ -15,7 +15,7 @@ import {
   type InspectOptions,
   type NodeLog,
   type Storage,
-} from '../../storage/index.js';
+} from '../toolkit/storage/index.js';
 
 /** A surviving node that is not running, with its storage. */
 export interface Survivor {

@@ -1,14 +1,12 @@
-import type { InstancesOrFactories, Logger } from '../../base/index.js';
-import type { HostSettings, NodeSettings } from '../../host/index.js';
-import type { GroupLimitOptions, GroupLimits } from '../../protocol/index.js';
-import type { ConnectionLimits, RpcLimits, Service } from '../../rpc/index.js';
-import type { SecurityOptions, ServerInterceptor, ServiceOptions } from '../../rpc/server/index.js';
-import type { StateMachine } from '../../state-machine/index.js';
-import type { BackupOptions } from '../backup/continuous-backup.js';
-import type { JoinTarget } from '../group/join-cluster.js';
-import type { GroupDescription } from '../group/node-groups.js';
-import type { Peers } from '../group/peers.js';
-import type { PlacementOptions } from '../placement/node-placement.js';
+import type { InstancesOrFactories, Logger } from '../toolkit/base/index.js';
+import type { BackupOptions } from '../features/backup/index.js';
+import type { GroupDescription, PlacementOptions } from '../features/placement/index.js';
+import type { HostSettings, NodeSettings } from '../toolkit/host/index.js';
+import type { GroupLimitOptions, GroupLimits } from '../toolkit/protocol/index.js';
+import type { ConnectionLimits, RpcLimits, Service } from '../toolkit/rpc/index.js';
+import type { SecurityOptions, ServerInterceptor, ServiceOptions } from '../toolkit/rpc/server/index.js';
+import type { StateMachine } from '../toolkit/state-machine/index.js';
+import type { JoinTarget, Peers } from '../toolkit/server/index.js';
 
 /** Options of `startNode`. */
 export interface NodeOptions extends Omit<

@@ -10,9 +10,9 @@ import {
   systemClock,
   secureRandom,
   throwUncaught,
-} from '../../base/index.js';
-import { offerProgram } from '../../replay/index.js';
-import { stderrLogger } from '../../rpc/server/index.js';
+} from '../toolkit/base/index.js';
+import { addConsole, resolveConsoleMode } from '../features/console/index.js';
+import { stderrLogger } from '../toolkit/rpc/server/index.js';
 import {
   assertKnownFormat,
   durableReplicaStore,
@@ -20,13 +20,13 @@ import {
   getPlacedDirectory,
   memoryReplicaStore,
   memoryStorage,
-} from '../../storage/index.js';
+} from '../toolkit/storage/index.js';
 import { assembleNode, type DecoraftNode } from './assemble-node.js';
 import { checkNodeOptions } from './check-options.js';
-import { addConsole, resolveConsoleMode } from './console.js';
 import { announceNode } from './drafts.js';
 import { type Placement, readEnvironment, resolvePlacement } from './environment.js';
 import type { NodeOptions } from './options.js';
+import { offerProgram } from './program.js';
 import { closeOnSignal } from './signals.js';
 
 const IN_MEMORY = ':memory:';

@@ -1,5 +1,5 @@
-import { hasCode } from '../base/index.js';
-import type { SnapshotMetadata } from '../raft/index.js';
+import { hasCode } from '../toolkit/base/index.js';
+import type { SnapshotMetadata } from '../toolkit/raft/index.js';
 import { StateHashes } from './checkers/client-guarantees.js';
 import { InvariantViolated, type Operation } from './checkers/history.js';
 import { assertLinearizable } from './checkers/linearizability.js';

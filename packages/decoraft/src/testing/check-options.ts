@@ -1,9 +1,17 @@
-import { DecoraftError, getErrorMessage, is, isObject, parseOptions, toPrincipal } from '../base/index.js';
-import { testProject } from '../project/index.js';
-import { resolveSettings } from '../host/index.js';
-import { checkConnectionLimits, decodeValue, encodeValue } from '../rpc/index.js';
-import type { StateMachine } from '../state-machine/index.js';
-import { isEntities, Replica } from '../state-machine/index.js';
+import {
+  DecoraftError,
+  getErrorMessage,
+  is,
+  isObject,
+  parseOptions,
+  toPrincipal,
+} from '../toolkit/base/index.js';
+import { testProject } from '../toolkit/project/index.js';
+import { resolveSettings } from '../toolkit/host/index.js';
+import { FEATURE_STATES } from '../node/index.js';
+import { checkConnectionLimits, decodeValue, encodeValue } from '../toolkit/rpc/index.js';
+import type { StateMachine } from '../toolkit/state-machine/index.js';
+import { isEntities, Replica } from '../toolkit/state-machine/index.js';
 import { FAULT_KINDS } from './faults/schedule.js';
 import type { Deployment, Machines, SimulationOptions } from './options.js';
 
@@ -95,7 +103,10 @@ export function checkOptions(options: SimulationOptions): void {
 function checkMachines(machines: Machines): void {
   if (Object.keys(machines).length === 0)
     throw createOptionError('machines must be an object with at least one machine');
-  const replica = new Replica({ encode: encodeValue, decode: decodeValue }, { project: testProject });
+  const replica = new Replica(
+    { encode: encodeValue, decode: decodeValue },
+    { project: testProject, features: FEATURE_STATES },
+  );
   for (const [name, create] of Object.entries(machines)) {
     const machine = createMachine(name, create);
     if (!isObject(machine))

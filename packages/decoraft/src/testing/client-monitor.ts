@@ -1,12 +1,12 @@
-import { DecoraftError, hasCode, type NextStep, sleep } from '../base/index.js';
+import { DecoraftError, hasCode, type NextStep, sleep } from '../toolkit/base/index.js';
 import {
   type Cluster,
   type Interceptor,
   MachineClient,
   type SubscriptionState,
   type Unsubscribe,
-} from '../client/index.js';
-import { cmd, defineOperations, event, StateMachine, sub } from '../state-machine/index.js';
+} from '../toolkit/client/index.js';
+import { cmd, defineOperations, event, StateMachine, sub } from '../toolkit/state-machine/index.js';
 import type { SimulatedProcess } from './simulated-process.js';
 
 /** The name under which every simulated node registers it, in addition to the user's machines. */

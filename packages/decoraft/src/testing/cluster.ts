@@ -1,7 +1,7 @@
-import { DecoraftError, type Random } from '../base/index.js';
-import type { HostSettings } from '../host/index.js';
-import type { RpcLimits } from '../rpc/index.js';
-import type { JoinOptions, RaftService } from '../server/index.js';
+import { DecoraftError, type Random } from '../toolkit/base/index.js';
+import type { HostSettings } from '../toolkit/host/index.js';
+import type { RpcLimits } from '../toolkit/rpc/index.js';
+import type { JoinOptions, RaftService } from '../toolkit/server/index.js';
 import type { AccessOptions, Machines, NodeProbe } from './options.js';
 import { millisecondsBetween, type Randomness } from './scheduler.js';
 import { type Death, type LifePhase, type NodeOptions, SimulatedNode } from './simulated-node.js';

@@ -1,5 +1,5 @@
-import { DecoraftError } from '../base/index.js';
-import { getDefinition, type StateMachine } from '../state-machine/index.js';
+import { DecoraftError } from '../toolkit/base/index.js';
+import { getDefinition, type StateMachine } from '../toolkit/state-machine/index.js';
 
 /**
  * Returns a class as it was in a release of your application, to rehearse a deployment. The result has the type of

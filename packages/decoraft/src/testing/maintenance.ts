@@ -1,10 +1,10 @@
-import type { Random } from '../base/index.js';
+import type { Random } from '../toolkit/base/index.js';
 import type { SimulatedCluster } from './cluster.js';
 import { shuffled } from './faults/fault.js';
 import type { FaultKind } from './faults/weights.js';
 import type { Undo } from './network.js';
 import type { Operator } from './operator.js';
-import type { Replica } from '../state-machine/index.js';
+import type { Replica } from '../toolkit/state-machine/index.js';
 import type { Deployment } from './options.js';
 import type { Progress } from './progress.js';
 import { choose } from './scheduler.js';

@@ -1,4 +1,4 @@
-import { DecoraftError, type Random } from '../base/index.js';
+import { DecoraftError, type Random } from '../toolkit/base/index.js';
 import type {
   AcceptedConnection,
   BoundListener,
@@ -7,7 +7,7 @@ import type {
   DialOptions,
   Listener,
   RpcLimits,
-} from '../rpc/index.js';
+} from '../toolkit/rpc/index.js';
 import { choose, millisecondsBetween, type Scheduler } from './scheduler.js';
 import { ABNORMAL_CLOSURE, Pipe, SimulatedConnection } from './simulated-connection.js';
 import type { SimulatedProcess } from './simulated-process.js';

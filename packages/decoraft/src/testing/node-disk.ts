@@ -1,6 +1,6 @@
-import type { Random } from '../base/index.js';
-import type { Disk } from '../storage/index.js';
-import { type DiskOperation, SimulatedDisk, systemError } from '../storage/simulated.js';
+import type { Random } from '../toolkit/base/index.js';
+import type { Disk } from '../toolkit/storage/index.js';
+import { type DiskOperation, SimulatedDisk, systemError } from '../toolkit/storage/simulated.js';
 import { integerBetween, millisecondsBetween } from './scheduler.js';
 import type { SimulatedProcess } from './simulated-process.js';
 

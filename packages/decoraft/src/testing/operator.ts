@@ -1,5 +1,6 @@
-import { DecoraftError } from '../base/index.js';
-import type { DecoraftNode, JoinOptions, RaftService } from '../server/index.js';
+import { DecoraftError } from '../toolkit/base/index.js';
+import type { DecoraftNode } from '../node/index.js';
+import type { JoinOptions, RaftService } from '../toolkit/server/index.js';
 import type { SimulatedCluster } from './cluster.js';
 import type { SimulatedNode } from './simulated-node.js';
 import type { SimulatedProcess } from './simulated-process.js';

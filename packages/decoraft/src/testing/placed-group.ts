@@ -1,16 +1,17 @@
-import type { Random } from '../base/index.js';
-import { getMemberIds } from '../host/index.js';
+import type { Random } from '../toolkit/base/index.js';
+import { getMemberIds } from '../toolkit/host/index.js';
 import {
   type GroupPlacement,
   isMoving,
   PLACEMENT_NAME,
   type PlacementTable,
   type PlacementView,
-} from '../placement/index.js';
-import { DEFAULT_GROUP, getNodeName, groupServiceName } from '../protocol/index.js';
-import type { Configuration, Message } from '../raft/index.js';
-import { serviceId } from '../rpc/index.js';
-import type { RaftService } from '../server/index.js';
+} from '../features/placement/index.js';
+import { Split } from '../features/split/index.js';
+import { DEFAULT_GROUP, getNodeName, groupServiceName } from '../toolkit/protocol/index.js';
+import type { Configuration, Message } from '../toolkit/raft/index.js';
+import { serviceId } from '../toolkit/rpc/index.js';
+import type { RaftService } from '../toolkit/server/index.js';
 import { createEqualStateCheck, createRaftCheck } from './built-in-checks.js';
 import { InvariantViolated } from './checkers/history.js';
 import { Ownership } from './checkers/ownership.js';
@@ -101,7 +102,7 @@ export class PlacedGroupMonitor {
   /** Whether no group has anything left to send to its neighbours, or to delete after a split. */
   get isDrained(): boolean {
     return [...this.#options.cluster.probes, ...this.probes.flat()].every(({ raft }) => {
-      const { links, purge } = raft.replica.split.state;
+      const { links, purge } = raft.replica.get(Split).state;
       return !purge && links.every(({ outgoing }) => outgoing.length === 0);
     });
   }

@@ -1,6 +1,6 @@
-import type { HostSettings } from '../host/index.js';
-import type { RaftStatus } from '../raft/index.js';
-import type { RaftService } from '../server/index.js';
+import type { HostSettings } from '../toolkit/host/index.js';
+import type { RaftStatus } from '../toolkit/raft/index.js';
+import type { RaftService } from '../toolkit/server/index.js';
 import { Violation } from './checkers/history.js';
 import type { ClientMonitor } from './client-monitor.js';
 import type { SimulatedCluster } from './cluster.js';

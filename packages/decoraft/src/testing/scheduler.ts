@@ -1,4 +1,4 @@
-import { Heap, type Random, seededRandom, stableHash } from '../base/index.js';
+import { Heap, type Random, seededRandom, stableHash } from '../toolkit/base/index.js';
 import { Trace } from './trace.js';
 
 export interface HeapEvent {

@@ -1,5 +1,5 @@
-import { DecoraftError, getErrorMessage, isObject } from '../base/index.js';
-import { checkNodeSettings } from '../host/index.js';
+import { DecoraftError, getErrorMessage, isObject } from '../toolkit/base/index.js';
+import { checkNodeSettings } from '../toolkit/host/index.js';
 import { checkOptions } from './check-options.js';
 import { Violation } from './checkers/history.js';
 import type { Extension } from './extension.js';

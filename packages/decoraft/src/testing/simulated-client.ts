@@ -1,7 +1,7 @@
-import { ANONYMOUS, type Principal, type Random, sleep } from '../base/index.js';
-import { type Cluster, connect, type ConnectOptions } from '../client/index.js';
-import { DEFAULT_GROUP } from '../protocol/index.js';
-import type { ConnectionLimits } from '../rpc/index.js';
+import { ANONYMOUS, type Principal, type Random, sleep } from '../toolkit/base/index.js';
+import { type Cluster, connect, type ConnectOptions } from '../toolkit/client/index.js';
+import { DEFAULT_GROUP } from '../toolkit/protocol/index.js';
+import type { ConnectionLimits } from '../toolkit/rpc/index.js';
 import type { HistoryRecorder } from './checkers/history.js';
 import { ClientMonitor, isCertainlyNotDone, isExpected } from './client-monitor.js';
 import type { Workload } from './options.js';

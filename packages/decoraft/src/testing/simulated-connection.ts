@@ -1,5 +1,5 @@
-import { concatBytes, type Random } from '../base/index.js';
-import { type AcceptedConnection, type ConnectionEvents, splitFrames } from '../rpc/index.js';
+import { concatBytes, type Random } from '../toolkit/base/index.js';
+import { type AcceptedConnection, type ConnectionEvents, splitFrames } from '../toolkit/rpc/index.js';
 import type { Links, Storm } from './network.js';
 import { millisecondsBetween, type Scheduler } from './scheduler.js';
 import type { SimulatedProcess } from './simulated-process.js';

@@ -8,22 +8,16 @@ import {
   type Sandbox,
   stableHash,
   type Timer,
-} from '../base/index.js';
-import { type HostSettings, REPAIR_MESSAGES } from '../host/index.js';
-import type { HttpApi } from '../http/index.js';
-import { DEFAULT_GROUP } from '../protocol/index.js';
-import { defaultLimits, type RpcLimits, type Service } from '../rpc/index.js';
-import type { SecurityOptions } from '../rpc/server/index.js';
-import {
-  assembleNode,
-  type DecoraftNode,
-  isEmptyLog,
-  type JoinOptions,
-  type NodeDescription,
-  type RaftService,
-} from '../server/index.js';
-import type { StateMachine } from '../state-machine/index.js';
-import { durableReplicaStore, durableStorage } from '../storage/index.js';
+} from '../toolkit/base/index.js';
+import { type HostSettings, REPAIR_MESSAGES } from '../toolkit/host/index.js';
+import type { HttpApi } from '../features/http/index.js';
+import { assembleNode, type DecoraftNode, type NodeDescription } from '../node/index.js';
+import { DEFAULT_GROUP } from '../toolkit/protocol/index.js';
+import { defaultLimits, type RpcLimits, type Service } from '../toolkit/rpc/index.js';
+import type { SecurityOptions } from '../toolkit/rpc/server/index.js';
+import { isEmptyLog, type JoinOptions, type RaftService } from '../toolkit/server/index.js';
+import type { StateMachine } from '../toolkit/state-machine/index.js';
+import { durableReplicaStore, durableStorage } from '../toolkit/storage/index.js';
 import { PROBE, ProgressProbe } from './client-monitor.js';
 import { NodeDisk } from './node-disk.js';
 import type { AccessOptions, Machines, SimulationOptions } from './options.js';

@@ -1,4 +1,4 @@
-import type { Clock, Random, Timer } from '../base/index.js';
+import type { Clock, Random, Timer } from '../toolkit/base/index.js';
 import type { EventOwner, MachineClock, Scheduled, Scheduler } from './scheduler.js';
 
 export interface ProcessOptions {

@@ -1,6 +1,6 @@
-import type { Random } from '../base/index.js';
-import { type HostSettings, resolveSettings } from '../host/index.js';
-import { DEFAULT_GROUP } from '../protocol/index.js';
+import type { Random } from '../toolkit/base/index.js';
+import { type HostSettings, resolveSettings } from '../toolkit/host/index.js';
+import { DEFAULT_GROUP } from '../toolkit/protocol/index.js';
 import { createEqualStateCheck, createRaftCheck } from './built-in-checks.js';
 import { StateHashes } from './checkers/client-guarantees.js';
 import { HistoryRecorder, Violation } from './checkers/history.js';

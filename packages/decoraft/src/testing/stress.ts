@@ -1,7 +1,7 @@
-import { createDeferred, hasCode } from '../base/index.js';
-import { type Cluster, MachineClient, type Unsubscribe } from '../client/index.js';
-import { MIN_MESSAGE_BYTES, REQUEST_HEADROOM_BYTES } from '../protocol/index.js';
-import { cmd, defineOperations, event, qry, StateMachine, sub } from '../state-machine/index.js';
+import { createDeferred, hasCode } from '../toolkit/base/index.js';
+import { type Cluster, MachineClient, type Unsubscribe } from '../toolkit/client/index.js';
+import { MIN_MESSAGE_BYTES, REQUEST_HEADROOM_BYTES } from '../toolkit/protocol/index.js';
+import { cmd, defineOperations, event, qry, StateMachine, sub } from '../toolkit/state-machine/index.js';
 import type { SimulationOptions, WorkloadContext } from './options.js';
 import { choose, integerBetween } from './scheduler.js';
 

@@ -7,7 +7,9 @@ import {
   prependFrames,
   type Principal,
   toPrincipal,
-} from '../base/index.js';
+} from '../toolkit/base/index.js';
+import { type Workflow, Workflows } from '../features/workflows/index.js';
+import { FEATURE_STATES } from '../node/index.js';
 import {
   checkArguments,
   encodeProposal,
@@ -23,11 +25,10 @@ import {
   type Outcome,
   type Proposal,
   type SessionId,
-} from '../protocol/index.js';
-import { testProject } from '../project/index.js';
-import { decodeValue, encodeValue, type Service } from '../rpc/index.js';
-import { AuthenticatedCaller } from '../rpc/server/index.js';
-import { stderrLogger } from '../server/index.js';
+} from '../toolkit/protocol/index.js';
+import { testProject } from '../toolkit/project/index.js';
+import { decodeValue, encodeValue, type Service } from '../toolkit/rpc/index.js';
+import { AuthenticatedCaller, stderrLogger } from '../toolkit/rpc/server/index.js';
 import {
   type Bug,
   type EventSource,
@@ -40,8 +41,7 @@ import {
   Replica,
   selectEvent,
   type StateMachine,
-  type Workflow,
-} from '../state-machine/index.js';
+} from '../toolkit/state-machine/index.js';
 import { TestServices } from './test-services.js';
 
 type Machines = InstancesOrFactories<StateMachine>;
@@ -238,6 +238,7 @@ class MachineDriver implements TestMachineControls {
       { encode: encodeValue, decode: decodeValue },
       {
         project: testProject,
+        features: FEATURE_STATES,
         onBug: (bug) => this.#bugs.push(bug),
         beforeChange: (id, key) => this.#services.caller.noteChange(id, key),
         onCounter: (message) => (this.#defect ??= new DecoraftError('Internal', message)),
@@ -248,7 +249,7 @@ class MachineDriver implements TestMachineControls {
     for (const entry of Object.entries(createInstances(others))) this.#replica.register(...entry);
     this.#name = name;
     this.#services = new TestServices(createInstances(services), {
-      workflows: this.#replica.workflows,
+      workflows: this.#replica.get(Workflows),
       getTimeMs: () => this.#timeMs,
       apply: (proposal, caller) => this.#showBugs(() => this.#append(proposal, caller)),
     });

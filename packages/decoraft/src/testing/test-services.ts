@@ -1,13 +1,18 @@
-import { afterEventLoopTurn, type Clock, DecoraftError, noopLogger, type Principal } from '../base/index.js';
-import type { Proposal } from '../protocol/index.js';
-import type { Service } from '../rpc/index.js';
-import { RpcServer } from '../rpc/server/index.js';
-import { stderrLogger } from '../server/index.js';
-import { ServiceCaller } from '../server/workflows/service-caller.js';
-import type { Replica } from '../state-machine/index.js';
+import {
+  afterEventLoopTurn,
+  type Clock,
+  DecoraftError,
+  noopLogger,
+  type Principal,
+} from '../toolkit/base/index.js';
+import type { Workflows } from '../features/workflows/index.js';
+import { ServiceCaller } from '../features/workflows/index.js';
+import type { Proposal } from '../toolkit/protocol/index.js';
+import type { Service } from '../toolkit/rpc/index.js';
+import { RpcServer, stderrLogger } from '../toolkit/rpc/server/index.js';
 
 interface TestGroup {
-  readonly workflows: Replica['workflows'];
+  readonly workflows: Workflows;
   readonly getTimeMs: () => number;
   readonly apply: (proposal: Proposal, principal: Principal | undefined) => unknown;
 }

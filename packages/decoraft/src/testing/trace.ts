@@ -1,7 +1,12 @@
-import { decodeGroupMessages, decodeMessage, PEER_SERVICE_METHOD, PEER_SERVICE_NAME } from '../host/index.js';
-import { DEFAULT_GROUP, GROUP_METHOD, groupServiceName } from '../protocol/index.js';
-import type { Message } from '../raft/index.js';
-import { methodId, readFrames, serviceId } from '../rpc/index.js';
+import {
+  decodeGroupMessages,
+  decodeMessage,
+  PEER_SERVICE_METHOD,
+  PEER_SERVICE_NAME,
+} from '../toolkit/host/index.js';
+import { DEFAULT_GROUP, GROUP_METHOD, groupServiceName } from '../toolkit/protocol/index.js';
+import type { Message } from '../toolkit/raft/index.js';
+import { methodId, readFrames, serviceId } from '../toolkit/rpc/index.js';
 
 /** One event of a run. */
 export interface TraceEvent {

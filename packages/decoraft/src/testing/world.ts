@@ -1,4 +1,4 @@
-import type { Logger, Random } from '../base/index.js';
+import type { Logger, Random } from '../toolkit/base/index.js';
 import { SimulatedNetwork } from './network.js';
 import type { MachineClock, Randomness } from './scheduler.js';
 import { type EventOwner, Scheduler } from './scheduler.js';

@@ -1,7 +1,13 @@
 import { beforeEach, describe, expect, it } from 'vitest';
-import { DecoraftError, type ErrorCode, seededRandom, sleep, VirtualClock } from '../../src/base/index.js';
-import type { CallOptions } from '../../src/client/connection/options.js';
-import { retryCall, type RetryAttempt } from '../../src/client/connection/retry.js';
+import {
+  DecoraftError,
+  type ErrorCode,
+  seededRandom,
+  sleep,
+  VirtualClock,
+} from '../../src/toolkit/base/index.js';
+import type { CallOptions } from '../../src/toolkit/client/connection/options.js';
+import { retryCall, type RetryAttempt } from '../../src/toolkit/client/connection/retry.js';
 
 let clock: VirtualClock;
 let closing: AbortController;

@@ -1,9 +1,21 @@
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { DecoraftError, type ErrorCode, mayBeInLog, NO_BYTES, systemClock } from '../../src/base/index.js';
-import { callPeer, type Channels } from '../../src/host/index.js';
-import { LeaderForwarder } from '../../src/host/services/leader-forwarder.js';
-import { type CallContext, ChannelPool, type Dialer, memoryNetwork, serviceId } from '../../src/rpc/index.js';
-import { RpcServer } from '../../src/rpc/server/index.js';
+import {
+  DecoraftError,
+  type ErrorCode,
+  mayBeInLog,
+  NO_BYTES,
+  systemClock,
+} from '../../src/toolkit/base/index.js';
+import { callPeer, type Channels } from '../../src/toolkit/host/index.js';
+import { LeaderForwarder } from '../../src/toolkit/host/services/leader-forwarder.js';
+import {
+  type CallContext,
+  ChannelPool,
+  type Dialer,
+  memoryNetwork,
+  serviceId,
+} from '../../src/toolkit/rpc/index.js';
+import { RpcServer } from '../../src/toolkit/rpc/server/index.js';
 
 const ADDRESS = 'peer:1';
 const LEADER = { leaderAddress: ADDRESS };

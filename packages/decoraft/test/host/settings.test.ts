@@ -1,5 +1,9 @@
 import { describe, expect, it } from 'vitest';
-import { DEFAULT_SETTINGS, type HostSettings, resolveSettings } from '../../src/host/common/settings.js';
+import {
+  DEFAULT_SETTINGS,
+  type HostSettings,
+  resolveSettings,
+} from '../../src/toolkit/host/common/settings.js';
 
 const NUMBERS = Object.entries(DEFAULT_SETTINGS).flatMap(([name, value]) =>
   typeof value === 'number' ? [name] : [],

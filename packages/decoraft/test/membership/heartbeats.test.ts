@@ -1,10 +1,19 @@
 import { describe, expect, it } from 'vitest';
-import { type Clock, createDeferred, DecoraftError, noopLogger, VirtualClock } from '../../src/base/index.js';
-import type { MemberIncarnation, MemberRecord, SilentMember } from '../../src/membership/index.js';
-import { FailureDetector } from '../../src/membership/heartbeats/failure-detector.js';
-import { Heartbeats, type MembershipRaft } from '../../src/membership/heartbeats/heartbeats.service.js';
-import { createState } from '../../src/membership/registry/membership-state.js';
-import { getStanding, type Revocations } from '../../src/membership/registry/revocations.js';
+import {
+  type Clock,
+  createDeferred,
+  DecoraftError,
+  noopLogger,
+  VirtualClock,
+} from '../../src/toolkit/base/index.js';
+import type { MemberIncarnation, MemberRecord, SilentMember } from '../../src/features/membership/index.js';
+import { FailureDetector } from '../../src/features/membership/heartbeats/failure-detector.js';
+import {
+  Heartbeats,
+  type MembershipRaft,
+} from '../../src/features/membership/heartbeats/heartbeats.service.js';
+import { createState } from '../../src/features/membership/registry/membership-state.js';
+import { getStanding, type Revocations } from '../../src/features/membership/registry/revocations.js';
 
 const TIMEOUT_MS = 1_000;
 const ADA: MemberRecord = {

@@ -7,13 +7,13 @@ import type {
   MembershipChange,
   MembershipChanges,
   MembershipView,
-} from '../../src/membership/index.js';
+} from '../../src/features/membership/index.js';
 import {
   applyChange,
   createState,
   getMembershipView,
-} from '../../src/membership/registry/membership-state.js';
-import type { SubscriptionId } from '../../src/protocol/index.js';
+} from '../../src/features/membership/registry/membership-state.js';
+import type { SubscriptionId } from '../../src/toolkit/protocol/index.js';
 import { RegistryLog } from './support/registry-log.js';
 
 interface ModelMember {

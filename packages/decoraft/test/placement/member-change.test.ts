@@ -6,7 +6,7 @@ import {
   type MemberChange,
   type MemberChangeInput,
   type MemberState,
-} from '../../src/placement/index.js';
+} from '../../src/features/placement/index.js';
 
 const RUNS = 1_000;
 const IDS = 'abcdefg'.split('');

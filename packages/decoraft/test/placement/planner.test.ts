@@ -9,7 +9,7 @@ import {
   plan,
   type PlannedNode,
   reassign,
-} from '../../src/placement/index.js';
+} from '../../src/features/placement/index.js';
 
 const RUNS = 100;
 

@@ -1,8 +1,8 @@
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { getErrorMessage, type Random, seededRandom } from '../../src/base/index.js';
-import { createArgumentsEncoder, readArguments } from '../../src/protocol/index.js';
-import { decodeValue } from '../../src/rpc/index.js';
+import { getErrorMessage, type Random, seededRandom } from '../../src/toolkit/base/index.js';
+import { createArgumentsEncoder, readArguments } from '../../src/toolkit/protocol/index.js';
+import { decodeValue } from '../../src/toolkit/rpc/index.js';
 import { isSameValue } from '../rpc/support/same-value.js';
 import {
   disturbed,

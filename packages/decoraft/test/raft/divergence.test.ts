@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { seededRandom } from '../../src/base/index.js';
+import { seededRandom } from '../../src/toolkit/base/index.js';
 import { Cluster, type ClusterOptions, bytes, getText } from './support/cluster.js';
 import type { Disk } from './support/memory-log.js';
 import { parseMessage } from './support/message-text.js';

@@ -2,7 +2,13 @@ import * as fc from 'fast-check';
 import { connect } from 'node:net';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { WebSocketServer } from 'ws';
-import { ByteReader, ByteWriter, createDeferred, type Logger, VirtualClock } from '../../src/base/index.js';
+import {
+  ByteReader,
+  ByteWriter,
+  createDeferred,
+  type Logger,
+  VirtualClock,
+} from '../../src/toolkit/base/index.js';
 import {
   callFunction,
   createFunctionService,
@@ -11,7 +17,7 @@ import {
   openChannel,
   type RpcLimits,
   serviceId,
-} from '../../src/rpc/index.js';
+} from '../../src/toolkit/rpc/index.js';
 import {
   decodeError,
   type FrameSink,
@@ -23,9 +29,9 @@ import {
   writeHello,
   writePayload,
   writeRequest,
-} from '../../src/rpc/frames.js';
-import { defaultLimits } from '../../src/rpc/limits.js';
-import { RpcServer } from '../../src/rpc/server/index.js';
+} from '../../src/toolkit/rpc/frames.js';
+import { defaultLimits } from '../../src/toolkit/rpc/limits.js';
+import { RpcServer } from '../../src/toolkit/rpc/server/index.js';
 import { handshake, message, RawClient } from './support/raw-client.js';
 import { bidirectionalStream, bytes, clientStream, rejection, stream, unary, until } from './support/rig.js';
 

@@ -4,14 +4,14 @@ import {
   type GroupMember,
   type MachineId,
   type SessionId,
-} from '../../src/protocol/index.js';
+} from '../../src/toolkit/protocol/index.js';
 import {
   Configuration,
   type KnownGroup,
   type KnownMachine,
   Master,
-} from '../../src/service/standard/index.js';
-import { getOperations } from '../../src/state-machine/index.js';
+} from '../../src/toolkit/service/standard/index.js';
+import { getOperations } from '../../src/toolkit/state-machine/index.js';
 
 const MEMBERS: readonly GroupMember[] = [{ id: 'a', address: 'h:1', role: 'voter' }];
 
@@ -37,12 +37,12 @@ function createGroup(sessions: number, lostId = 0): KnownGroup {
   const [operation] = known.operations.keys();
   return {
     members: () => MEMBERS,
+    named: { list: () => [], describeOldest: () => undefined },
     replica: {
       machines: { registered: () => [known] },
       sessions: { alive: () => all.filter(({ timeoutMs }) => timeoutMs > 0), ofPrincipal: () => [] },
       limits: { current: DEFAULT_GROUP_LIMITS },
       quotas: { getUsed: () => 0, listUsers: () => ({ users: [], isComplete: true }) },
-      named: { list: () => [], describeOldest: () => undefined },
       subscriptions: {
         ofSession: (session) => (session === 10 ? [{ pendingCount: 2 }, { pendingCount: 3 }] : []),
         counts: (session) =>

@@ -5,8 +5,8 @@ import {
   encodeTimestampedProposal,
   type Proposal,
   type SessionId,
-} from '../../src/protocol/index.js';
-import { cmd, defineOperations, StateMachine } from '../../src/state-machine/index.js';
+} from '../../src/toolkit/protocol/index.js';
+import { cmd, defineOperations, StateMachine } from '../../src/toolkit/state-machine/index.js';
 import { call, createTable, jsonCodec } from './fixtures.js';
 
 class Dice extends StateMachine {

@@ -5,14 +5,14 @@ import {
   type Proposal,
   type SessionId,
   encodeTimestampedProposal,
-} from '../../src/protocol/index.js';
+} from '../../src/toolkit/protocol/index.js';
 import {
   cmd,
   type CommandContext,
   defineOperations,
   type Replica,
   StateMachine,
-} from '../../src/state-machine/index.js';
+} from '../../src/toolkit/state-machine/index.js';
 import { call, jsonCodec, createTable } from './fixtures.js';
 
 type Seen = Omit<CommandContext, 'principal' | 'ordinal' | 'random' | 'randomUUID'> & {

@@ -8,7 +8,7 @@ import {
   type Proposal,
   type SessionId,
   type SubscriptionId,
-} from '../../src/protocol/index.js';
+} from '../../src/toolkit/protocol/index.js';
 import {
   cmd,
   defineOperations,
@@ -18,7 +18,7 @@ import {
   selectEvent,
   StateMachine,
   sub,
-} from '../../src/state-machine/index.js';
+} from '../../src/toolkit/state-machine/index.js';
 import { call, jsonCodec, createTable } from './fixtures.js';
 import { applyTo, createReplica, Ledger } from './ledger.js';
 

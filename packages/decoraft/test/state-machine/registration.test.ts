@@ -1,6 +1,13 @@
 import { describe, expect, it } from 'vitest';
 import { ActiveReplica } from '../../../../test/support/active-replica.js';
-import { cmd, defineOperations, event, qry, StateMachine, sub } from '../../src/state-machine/index.js';
+import {
+  cmd,
+  defineOperations,
+  event,
+  qry,
+  StateMachine,
+  sub,
+} from '../../src/toolkit/state-machine/index.js';
 import { jsonCodec, createTable } from './fixtures.js';
 
 function register(machine: StateMachine, name = 'things'): void {

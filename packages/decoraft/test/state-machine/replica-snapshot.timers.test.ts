@@ -1,8 +1,11 @@
 import { expect, it } from 'vitest';
-import { ByteReader, ByteWriter } from '../../src/base/index.js';
-import type { MachineId, OperationId, TimerId } from '../../src/protocol/index.js';
-import { readTimers, writeTimers } from '../../src/state-machine/replica/snapshot/replica-snapshot.js';
-import type { PendingMachineTimers, Timer } from '../../src/state-machine/replica/timers/timers.js';
+import { ByteReader, ByteWriter } from '../../src/toolkit/base/index.js';
+import type { MachineId, OperationId, TimerId } from '../../src/toolkit/protocol/index.js';
+import {
+  readTimers,
+  writeTimers,
+} from '../../src/toolkit/state-machine/replica/snapshot/replica-snapshot.js';
+import type { PendingMachineTimers, Timer } from '../../src/toolkit/state-machine/replica/timers/timers.js';
 
 const timer = (id: number, dueMs = 5): Timer => ({
   machine: 7 as MachineId,

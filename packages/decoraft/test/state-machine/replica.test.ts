@@ -7,7 +7,7 @@ import {
   type SessionId,
   encodeTimestampedProposal,
   type SubscriptionId,
-} from '../../src/protocol/index.js';
+} from '../../src/toolkit/protocol/index.js';
 import {
   type Applied,
   cmd,
@@ -17,7 +17,7 @@ import {
   type Replica,
   StateMachine,
   sub,
-} from '../../src/state-machine/index.js';
+} from '../../src/toolkit/state-machine/index.js';
 import { call, jsonCodec, createTable } from './fixtures.js';
 
 class Notes extends StateMachine {

@@ -7,7 +7,7 @@ import {
   type Proposal,
   type SessionId,
   encodeTimestampedProposal,
-} from '../../src/protocol/index.js';
+} from '../../src/toolkit/protocol/index.js';
 import {
   type Applied,
   cmd,
@@ -17,7 +17,7 @@ import {
   StateMachine,
   sub,
   removeSessions,
-} from '../../src/state-machine/index.js';
+} from '../../src/toolkit/state-machine/index.js';
 import { getValue } from './alarm.js';
 import { call, jsonCodec, createTable } from './fixtures.js';
 

@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { ActiveReplica } from '../../../../test/support/active-replica.js';
 import { scaled, SEED } from '../../../../test/support/seeds.js';
-import { seededRandom } from '../../src/base/index.js';
+import { seededRandom } from '../../src/toolkit/base/index.js';
 import {
   encodeProposal,
   encodeTimestampedProposal,
@@ -10,9 +10,9 @@ import {
   operationId,
   type Proposal,
   type SessionId,
-} from '../../src/protocol/index.js';
-import { decodeValue, encodeValue } from '../../src/rpc/index.js';
-import type { Replica } from '../../src/state-machine/index.js';
+} from '../../src/toolkit/protocol/index.js';
+import { decodeValue, encodeValue } from '../../src/toolkit/rpc/index.js';
+import type { Replica } from '../../src/toolkit/state-machine/index.js';
 import { HOSTILE } from '../../src/testing/hostile/client.js';
 import { HostileMessages } from '../../src/testing/hostile/messages.js';
 import { TARGET, Target } from '../../src/testing/hostile/target.js';

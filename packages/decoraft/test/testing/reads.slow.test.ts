@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { scaled, seeds } from '../../../../test/support/seeds.js';
-import type { Consistency } from '../../src/protocol/index.js';
+import type { Consistency } from '../../src/toolkit/protocol/index.js';
 import {
   type Check,
   counterModel,

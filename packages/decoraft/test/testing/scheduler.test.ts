@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { seededRandom } from '../../src/base/index.js';
+import { seededRandom } from '../../src/toolkit/base/index.js';
 import { EventHeap, type HeapEvent } from '../../src/testing/scheduler.js';
 
 it('behaves like a sorted list, whatever is pushed, popped and cancelled', () => {

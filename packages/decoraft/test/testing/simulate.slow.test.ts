@@ -1,7 +1,7 @@
 import { execFileSync } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, it, vi } from 'vitest';
-import { readFrames } from '../../src/rpc/index.js';
+import { readFrames } from '../../src/toolkit/rpc/index.js';
 import {
   InvariantViolated,
   FAULT_KINDS,

@@ -1,5 +1,12 @@
 import { expect, expectTypeOf, it } from 'vitest';
-import { cmd, defineOperations, event, qry, StateMachine, sub } from '../../src/state-machine/index.js';
+import {
+  cmd,
+  defineOperations,
+  event,
+  qry,
+  StateMachine,
+  sub,
+} from '../../src/toolkit/state-machine/index.js';
 import { testMachine } from '../../src/testing/index.js';
 
 class Visits extends StateMachine {

@@ -1,7 +1,7 @@
 import type { Mutation } from '../mutation.js';
 
 const SOURCES = 'packages/decoraft/src';
-const MACHINE = `${SOURCES}/state-machine`;
+const MACHINE = `${SOURCES}/toolkit/state-machine`;
 
 /** Work that was accepted, and is lost where two features meet. The swarm has found each kind in the product. */
 export const ACCEPTED_WORK: readonly Mutation[] = [
@@ -38,7 +38,7 @@ export const ACCEPTED_WORK: readonly Mutation[] = [
   {
     name: 'room: a need only covers the first request that does not fit',
     test: 'test/state-machine/messages/room.test.ts',
-    file: 'packages/decoraft/src/state-machine/replica/execution/obstacles.ts',
+    file: 'packages/decoraft/src/toolkit/state-machine/replica/execution/obstacles.ts',
     find: 'if (!this.shortage?.isTooLarge)',
     replace: 'if (!this.shortage)',
   },
@@ -52,7 +52,7 @@ export const ACCEPTED_WORK: readonly Mutation[] = [
   {
     name: 'ledger: single machines are not charged',
     test: 'test/rpc/security/ledger.slow.test.ts',
-    file: 'packages/decoraft/src/state-machine/transaction/commit.ts',
+    file: 'packages/decoraft/src/toolkit/state-machine/transaction/commit.ts',
     find: 'meter?.commit(tables?.addedBytes ?? 0);',
     replace: '',
   },
@@ -130,7 +130,7 @@ export const ACCEPTED_WORK: readonly Mutation[] = [
   {
     name: 'a full node refuses a split',
     focus: 'full',
-    file: `${SOURCES}/placement/placement-table.machine.ts`,
+    file: `${SOURCES}/features/placement/placement-table.machine.ts`,
     find: "static override readonly commandsThatAddData = ['create'];",
     replace: '',
   },
@@ -138,35 +138,35 @@ export const ACCEPTED_WORK: readonly Mutation[] = [
     name: 'a full node does not measure again after a failed snapshot',
     test: 'test/state-machine/space/full.slow.test.ts',
     title: 'although its next snapshot fails',
-    file: `${SOURCES}/host/snapshots/snapshots.ts`,
+    file: `${SOURCES}/toolkit/host/snapshots/snapshots.ts`,
     find: 'this.#backoff.mayMeasure',
     replace: '!this.#backoff.isActive',
   },
   {
     name: 'a part of main fails without ending its node',
     test: 'test/state-machine/split/failed-part.test.ts',
-    file: `${SOURCES}/server/placement/declarations.ts`,
+    file: `${SOURCES}/features/placement/node/declarations.ts`,
     find: ', onFatal: this.#failMain',
     replace: '',
   },
   {
     name: 'a restore keeps a message whose sender has not sent it',
     focus: 'restores',
-    file: `${SOURCES}/replay/cut.ts`,
+    file: `${SOURCES}/features/replay/cut.ts`,
     find: 'received > lastNumber || ',
     replace: '',
   },
   {
     name: 'a restore loses a message that only its sender has confirmed',
     focus: 'restores',
-    file: `${SOURCES}/replay/cut.ts`,
+    file: `${SOURCES}/features/replay/cut.ts`,
     find: ' || confirmed > (opposite?.received ?? 0)',
     replace: '',
   },
   {
     name: 'bugs: a client receives a stack in production',
     test: 'test/state-machine/commands/bugs.test.ts',
-    file: `${SOURCES}/server/group/assemble-group.ts`,
+    file: `${SOURCES}/toolkit/server/group/assemble-group.ts`,
     find: 'if (isDevelopment) shareStack(bug);',
     replace: 'shareStack(bug);',
   },
@@ -180,28 +180,28 @@ export const ACCEPTED_WORK: readonly Mutation[] = [
   {
     name: 'due work: a part runs due work before its root has switched',
     test: 'test/state-machine/operator/switch-first.slow.test.ts',
-    file: `${SOURCES}/host/duties/machine-versions.ts`,
+    file: `${SOURCES}/toolkit/host/duties/machine-versions.ts`,
     find: '{ ignoresRoot: true }',
     replace: '{ ignoresRoot: false }',
   },
   {
     name: 'due work: a rolling update delays due work',
     test: 'test/state-machine/operator/switch-first.slow.test.ts',
-    file: `${SOURCES}/host/duties/switch-wait.ts`,
+    file: `${SOURCES}/toolkit/host/duties/switch-wait.ts`,
     find: 'isMember && info.awaitedBuild',
     replace: 'false && info.awaitedBuild',
   },
   {
     name: 'due work: work is resumed before the switch',
     test: 'test/state-machine/operator/switch-first.slow.test.ts',
-    file: `${SOURCES}/host/services/pause-service.ts`,
-    find: 'if (!proposal.isPaused)',
-    replace: 'if (false)',
+    file: `${SOURCES}/features/pauses/pause.service.ts`,
+    find: 'service.upgrades.trySwitch(request.leader)',
+    replace: 'Promise.resolve()',
   },
   {
     name: 'due work: a part resumes its old code',
     test: 'test/state-machine/operator/switch-first.slow.test.ts',
-    file: `${MACHINE}/features/pauses/pauses.ts`,
+    file: `${SOURCES}/features/pauses/pauses.ts`,
     find: 'before.filter(isOutdated)',
     replace: '[]',
   },

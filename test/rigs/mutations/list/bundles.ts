@@ -6,7 +6,7 @@ const test = 'test/project/same-code.slow.test.ts';
 export const BUNDLES: readonly Mutation[] = [
   {
     name: 'bundles: unreleased code runs from its source',
-    file: 'packages/decoraft/src/project/bundles.ts',
+    file: 'packages/decoraft/src/toolkit/project/bundles.ts',
     find: 'return bundled;',
     replace: 'return isReleased ? bundled : undefined;',
     test,
@@ -14,7 +14,7 @@ export const BUNDLES: readonly Mutation[] = [
   },
   {
     name: 'bundles: a release runs the entries of another with the same commands',
-    file: 'packages/decoraft/src/protocol/fingerprint.ts',
+    file: 'packages/decoraft/src/toolkit/protocol/fingerprint.ts',
     find: 'older[part] !== newer[part]',
     replace: 'part !== BUNDLE_PART && older[part] !== newer[part]',
     test: 'test/state-machine/upgrades/rollback.slow.test.ts',
@@ -69,7 +69,7 @@ export const BUNDLES: readonly Mutation[] = [
   },
   {
     name: 'bundles: a new query does not start the switch',
-    file: 'packages/decoraft/src/host/duties/machine-versions.ts',
+    file: 'packages/decoraft/src/toolkit/host/duties/machine-versions.ts',
     find: 'if (!isAdded || machines.activations.isHeld)',
     replace: 'if (true)',
     test,

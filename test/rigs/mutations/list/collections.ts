@@ -2,7 +2,7 @@ import type { Mutation } from '../mutation.js';
 
 const SOURCES = 'packages/collections/src';
 const MAP = `${SOURCES}/map/replicated-map.machine.ts`;
-const MEMBERSHIP = 'packages/decoraft/src/membership';
+const MEMBERSHIP = 'packages/decoraft/src/features/membership';
 
 /** A collection, the membership of processes, or the migration of a machine breaks its promise. */
 export const COLLECTIONS: readonly Mutation[] = [
@@ -79,7 +79,7 @@ export const COLLECTIONS: readonly Mutation[] = [
   {
     name: 'versions: a migration drops the result of migrate()',
     focus: 'migrations',
-    file: 'packages/decoraft/src/state-machine/replica/machines/migration.ts',
+    file: 'packages/decoraft/src/toolkit/state-machine/replica/machines/migration.ts',
     find: 'result = runInContext(context, () => runUserCode(() => self.migrate!(old)));',
     replace: 'result = {};',
   },

@@ -1,13 +1,13 @@
 import type { Mutation } from '../mutation.js';
 
-const HOST = 'packages/decoraft/src/host';
-const STATE_MACHINE = 'packages/decoraft/src/state-machine';
+const HOST = 'packages/decoraft/src/toolkit/host';
+const STATE_MACHINE = 'packages/decoraft/src/toolkit/state-machine';
 const test = 'test/host/containment/scenarios.slow.test.ts';
 
 export const CONTAINMENT: readonly Mutation[] = [
   {
     name: 'a process exits while the watchdog is connected to its inspector',
-    file: 'packages/decoraft/src/sandbox/watchdog.ts',
+    file: 'packages/decoraft/src/toolkit/sandbox/watchdog.ts',
     find: "process.once('exit', ",
     replace: "process.once('SIGPIPE', ",
     test: 'test/host/containment/sandbox.process.test.ts',
@@ -128,7 +128,7 @@ export const CONTAINMENT: readonly Mutation[] = [
   },
   {
     name: 'a long refusal of a culprit looks like a lack of a leader',
-    file: 'packages/decoraft/src/client/commands/command-pipeline.ts',
+    file: 'packages/decoraft/src/toolkit/client/commands/command-pipeline.ts',
     find: 'mayBeApplied || !isTransient(error)',
     replace: 'mayBeApplied',
     test,
@@ -136,7 +136,7 @@ export const CONTAINMENT: readonly Mutation[] = [
   },
   {
     name: 'a stopped call keeps its code',
-    file: 'packages/decoraft/src/state-machine/modules/program.ts',
+    file: 'packages/decoraft/src/toolkit/state-machine/modules/program.ts',
     find: 'onFault(this.dropLasting);',
     replace: '',
     test: 'test/host/containment/fresh-code.slow.test.ts',
@@ -144,7 +144,7 @@ export const CONTAINMENT: readonly Mutation[] = [
   },
   {
     name: 'all calls share one scope',
-    file: 'packages/decoraft/src/state-machine/modules/program.ts',
+    file: 'packages/decoraft/src/toolkit/state-machine/modules/program.ts',
     find: 'if (!slot) return new Scope(COMPUTED.outside, this.#borrow);',
     replace: 'if (!slot?.isInput) return this.#getLasting();',
     test: 'test/host/containment/fresh-code.slow.test.ts',
@@ -152,7 +152,7 @@ export const CONTAINMENT: readonly Mutation[] = [
   },
   {
     name: 'a set-up lacks the statements that only change its objects',
-    file: 'packages/decoraft/src/state-machine/modules/lifetimes.ts',
+    file: 'packages/decoraft/src/toolkit/state-machine/modules/lifetimes.ts',
     find: 'statements.filter((statement) => !statement.isKept);',
     replace: 'statements.filter(({ assigned, isKept }) => !isKept && assigned.size > 0);',
     test: 'test/project/fresh-modules.test.ts',
@@ -160,7 +160,7 @@ export const CONTAINMENT: readonly Mutation[] = [
   },
   {
     name: 'calls share a function that a statement has changed',
-    file: 'packages/decoraft/src/state-machine/modules/first-evaluation.ts',
+    file: 'packages/decoraft/src/toolkit/state-machine/modules/first-evaluation.ts',
     find: "if (statement.kind !== 'function') this.#forgetChanged(statement);",
     replace: '',
     test: 'test/project/differential/written.slow.test.ts',
@@ -168,7 +168,7 @@ export const CONTAINMENT: readonly Mutation[] = [
   },
   {
     name: 'modules: a subclass assigns the static field of its base class',
-    file: 'packages/decoraft/src/state-machine/modules/machine-classes.ts',
+    file: 'packages/decoraft/src/toolkit/state-machine/modules/machine-classes.ts',
     find: 'this.prototype === owner.prototype',
     replace: 'this',
     test: 'test/project/differential/written.slow.test.ts',
@@ -176,7 +176,7 @@ export const CONTAINMENT: readonly Mutation[] = [
   },
   {
     name: 'modules: calls can change the metadata of a machine',
-    file: 'packages/decoraft/src/state-machine/modules/machine-classes.ts',
+    file: 'packages/decoraft/src/toolkit/state-machine/modules/machine-classes.ts',
     find: ', ...listMetadata(object)]',
     replace: ']',
     test: 'test/project/differential/written.slow.test.ts',
@@ -184,7 +184,7 @@ export const CONTAINMENT: readonly Mutation[] = [
   },
   {
     name: 'modules: calls share a closure on a machine',
-    file: 'packages/decoraft/src/state-machine/modules/check.ts',
+    file: 'packages/decoraft/src/toolkit/state-machine/modules/check.ts',
     find: 'if (!stateful) return;',
     replace: 'if (type) return;',
     test: 'test/project/differential/written.slow.test.ts',

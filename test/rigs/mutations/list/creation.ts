@@ -1,6 +1,6 @@
 import type { Mutation } from '../mutation.js';
 
-const MACHINE = 'packages/decoraft/src/state-machine';
+const MACHINE = 'packages/decoraft/src/toolkit/state-machine';
 const TEST = 'test/state-machine/entities/creation.test.ts';
 
 export const CREATION: readonly Mutation[] = [
@@ -49,7 +49,7 @@ export const CREATION: readonly Mutation[] = [
   {
     name: 'creation: one user fills the room for late messages',
     test: 'test/state-machine/entities/creation.test.ts',
-    file: 'packages/decoraft/src/state-machine/replica/messages/message-state.ts',
+    file: 'packages/decoraft/src/toolkit/state-machine/replica/messages/message-state.ts',
     find: 'countCall(this.#lateByUser, message, change);',
     replace: '',
   },
@@ -78,7 +78,7 @@ export const CREATION: readonly Mutation[] = [
   {
     name: 'creation: a repair skips the commands that have not found their entity',
     test: 'test/state-machine/repair/candidate.test.ts',
-    file: `${MACHINE}/features/repair/candidate.ts`,
+    file: 'packages/decoraft/src/features/repair/candidate.ts',
     find: "  'NotFound',\n  'PermissionDenied',",
     replace: "  'PermissionDenied',",
   },

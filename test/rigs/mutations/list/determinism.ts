@@ -1,6 +1,6 @@
 import type { Mutation } from '../mutation.js';
 
-const MACHINE = 'packages/decoraft/src/state-machine';
+const MACHINE = 'packages/decoraft/src/toolkit/state-machine';
 const COUNTERS = 'test/project/counters.slow.test.ts';
 const WITHOUT_CLOCK = 'test/project/without-clock.slow.test.ts';
 
@@ -11,25 +11,25 @@ export const DETERMINISM: readonly Mutation[] = [
     test: 'packages/decoraft/test/state-machine/context.test.ts',
     point: 'C48',
     focus: 'common',
-    file: 'packages/decoraft/src/state-machine/transaction/changes.ts',
+    file: 'packages/decoraft/src/toolkit/state-machine/transaction/changes.ts',
     find: 'createRandom(position.seed, index, ordinal)',
     replace: 'createRandom(position.seed, Math.floor(Math.random() * 1e9), ordinal)',
   },
   {
     name: 'the fingerprint is ignored',
     test: 'test/state-machine/upgrades/releases.test.ts',
-    file: 'packages/decoraft/src/state-machine/replica/machines/mismatches.ts',
+    file: 'packages/decoraft/src/toolkit/state-machine/replica/machines/mismatches.ts',
     find: ' && findChangedParts(code?.fingerprint, own.code?.fingerprint).length === 0;',
     replace: ';',
   },
   {
     name: 'old entries run through the newest release',
     focus: 'releases',
-    file: 'packages/decoraft/src/state-machine/replica/machines/versioned-machine.ts',
+    file: 'packages/decoraft/src/toolkit/state-machine/replica/machines/versioned-machine.ts',
     find: 'recorded && this.#findClass(recorded.id, recorded.release);',
     replace: 'this.newest.instance.constructor;',
     also: {
-      file: 'packages/decoraft/src/state-machine/replica/machines/mismatches.ts',
+      file: 'packages/decoraft/src/toolkit/state-machine/replica/machines/mismatches.ts',
       find: ' && findChangedParts(code?.fingerprint, own.code?.fingerprint).length === 0;',
       replace: ';',
     },
@@ -39,7 +39,7 @@ export const DETERMINISM: readonly Mutation[] = [
     test: 'packages/decoraft/test/state-machine/context.test.ts',
     point: 'C48',
     focus: 'common',
-    file: 'packages/decoraft/src/state-machine/transaction/changes.ts',
+    file: 'packages/decoraft/src/toolkit/state-machine/transaction/changes.ts',
     find: 'return { index, ordinal, term, time, session,',
     replace: 'return { index, ordinal, term, time: time && Date.now(), session,',
   },
@@ -76,28 +76,28 @@ export const DETERMINISM: readonly Mutation[] = [
     test: 'packages/decoraft/test/state-machine/replica-snapshot.slow.test.ts',
     point: 'C46',
     focus: 'snapshots',
-    file: 'packages/decoraft/src/state-machine/replica/replica-core.ts',
+    file: 'packages/decoraft/src/toolkit/state-machine/replica/replica-core.ts',
     find: '    this.#applied = index;\n    this.#started = undefined;\n',
     replace: '    this.#applied = Math.max(0, index - 1);\n    this.#started = undefined;\n',
   },
   {
     name: 'a release uses the time zone of its process',
     test: 'test/project/realm.slow.test.ts',
-    file: 'packages/decoraft/src/state-machine/realm/prototypes.ts',
+    file: 'packages/decoraft/src/toolkit/state-machine/realm/prototypes.ts',
     find: '  (hasMethods ? writeConstructors : write)(replacements);',
     replace: '',
   },
   {
     name: 'the program keeps the methods of a release',
     test: 'test/project/realm.slow.test.ts',
-    file: 'packages/decoraft/src/state-machine/realm/realm.ts',
+    file: 'packages/decoraft/src/toolkit/state-machine/realm/realm.ts',
     find: 'switchTo(outer);',
     replace: 'setContext(outer);',
   },
   {
     name: 'a library stays loaded between calls',
     test: 'test/project/libraries.slow.test.ts',
-    file: 'packages/decoraft/src/state-machine/modules/program.ts',
+    file: 'packages/decoraft/src/toolkit/state-machine/modules/program.ts',
     find: "call: ['call', 'input'],",
     replace: "call: ['call'],",
   },

@@ -9,7 +9,7 @@ const RECORDS = 'test/replay/dump/records.slow.test.ts';
 export const DUMPS: readonly Mutation[] = [
   {
     name: 'import: fields are overwritten without a request',
-    file: `${SOURCE}/state-machine/features/operator/import-writer.ts`,
+    file: `${SOURCE}/toolkit/state-machine/features/operator/import-writer.ts`,
     find: 'hasData && !overwrites',
     replace: 'hasData && !overwrites && !fields',
     test: COMMANDS,
@@ -17,7 +17,7 @@ export const DUMPS: readonly Mutation[] = [
   },
   {
     name: 'import: rows are overwritten without a request',
-    file: `${SOURCE}/state-machine/features/operator/import-writer.ts`,
+    file: `${SOURCE}/toolkit/state-machine/features/operator/import-writer.ts`,
     find: 'hasRow && !overwrites',
     replace: 'hasRow && !overwrites && !rows',
     test: 'test/rigs/swarm/seeds.slow.test.ts',
@@ -25,7 +25,7 @@ export const DUMPS: readonly Mutation[] = [
   },
   {
     name: 'import: a repeated row counts as a conflict',
-    file: `${SOURCE}/state-machine/features/operator/import-writer.ts`,
+    file: `${SOURCE}/toolkit/state-machine/features/operator/import-writer.ts`,
     find: 'table.get(key), value)',
     replace: 'table.get(key), [value])',
     test: 'test/rigs/swarm/seeds.slow.test.ts',
@@ -33,7 +33,7 @@ export const DUMPS: readonly Mutation[] = [
   },
   {
     name: 'import: a user needs no role',
-    file: `${SOURCE}/state-machine/features/operator/intervention.ts`,
+    file: `${SOURCE}/toolkit/state-machine/features/operator/intervention.ts`,
     find: '[ADMIN_ROLE]',
     replace: "[ADMIN_ROLE, '*']",
     test: COMMANDS,
@@ -41,7 +41,7 @@ export const DUMPS: readonly Mutation[] = [
   },
   {
     name: 'import: a node stores a value of the wrong type',
-    file: `${SOURCE}/state-machine/features/operator/imports.ts`,
+    file: `${SOURCE}/toolkit/state-machine/features/operator/imports.ts`,
     find: 'checkImportedData(table, key, data);',
     replace: 'void table;',
     test: 'test/semantics/semantics.slow.test.ts',
@@ -49,7 +49,7 @@ export const DUMPS: readonly Mutation[] = [
   },
   {
     name: 'import: an erased entity returns in another machine',
-    file: `${SOURCE}/state-machine/features/operator/imports.ts`,
+    file: `${SOURCE}/toolkit/state-machine/features/operator/imports.ts`,
     find: '[source, target, ...owners]',
     replace: '[source, target, ...owners].toSpliced(0, 1)',
     test: COMMANDS,
@@ -57,7 +57,7 @@ export const DUMPS: readonly Mutation[] = [
   },
   {
     name: 'import: erased data enters the log',
-    file: `${SOURCE}/state-machine/features/operator/imports.ts`,
+    file: `${SOURCE}/toolkit/state-machine/features/operator/imports.ts`,
     find: '!this.#isErased(origin, name, key!)',
     replace: 'key !== undefined',
     test: COMMANDS,
@@ -65,7 +65,7 @@ export const DUMPS: readonly Mutation[] = [
   },
   {
     name: 'import: erased data is stored once it has passed the leader',
-    file: `${SOURCE}/state-machine/features/operator/imports.ts`,
+    file: `${SOURCE}/toolkit/state-machine/features/operator/imports.ts`,
     find: 'origin && this.#isErased(origin, name, givenKey)',
     replace: 'origin && !name',
     test: COMMANDS,
@@ -73,7 +73,7 @@ export const DUMPS: readonly Mutation[] = [
   },
   {
     name: 'import: erased data passes a new leader',
-    file: `${SOURCE}/host/services/command-checks.ts`,
+    file: `${SOURCE}/toolkit/host/services/command-checks.ts`,
     find: 'if (node.containment.hasAppliedInherited) return;',
     replace: 'if (node.containment.runsFirst) return;',
     test: COMMANDS,
@@ -81,7 +81,7 @@ export const DUMPS: readonly Mutation[] = [
   },
   {
     name: 'import: an erased copy returns',
-    file: `${SOURCE}/state-machine/features/operator/imports.ts`,
+    file: `${SOURCE}/toolkit/state-machine/features/operator/imports.ts`,
     find: '[source, target, ...owners]',
     replace: '[source, target, ...owners].toSpliced(1, 1)',
     test: COMMANDS,
@@ -89,7 +89,7 @@ export const DUMPS: readonly Mutation[] = [
   },
   {
     name: 'import: a destroyed entity of an erased user returns',
-    file: `${SOURCE}/state-machine/features/operator/imports.ts`,
+    file: `${SOURCE}/toolkit/state-machine/features/operator/imports.ts`,
     find: '[source, target, ...owners]',
     replace: '[source, target, ...owners].toSpliced(2, 1)',
     test: COMMANDS,
@@ -97,7 +97,7 @@ export const DUMPS: readonly Mutation[] = [
   },
   {
     name: 'import: the mask of a secret becomes its text',
-    file: `${SOURCE}/replay/dump/values.ts`,
+    file: `${SOURCE}/features/dump/values.ts`,
     find: 'text === SECRET_MASK',
     replace: 'text === SECRET_MASK && !text',
     test: COMMANDS,
@@ -105,7 +105,7 @@ export const DUMPS: readonly Mutation[] = [
   },
   {
     name: 'import: a kept entity receives later rows',
-    file: `${SOURCE}/state-machine/features/operator/import-writer.ts`,
+    file: `${SOURCE}/toolkit/state-machine/features/operator/import-writer.ts`,
     find: 'part.link !== awaitedLink',
     replace: 'part.link !== awaitedLink && !part.sizes',
     test: IMPORT_DUMP,
@@ -113,7 +113,7 @@ export const DUMPS: readonly Mutation[] = [
   },
   {
     name: 'import: a new timer gets an ID that the data may store',
-    file: `${SOURCE}/state-machine/features/operator/imports.ts`,
+    file: `${SOURCE}/toolkit/state-machine/features/operator/imports.ts`,
     find: 'TIMER_IDS_PER_MS = 1_000',
     replace: 'TIMER_IDS_PER_MS = 0',
     test: IMPORT_DUMP,
@@ -121,7 +121,7 @@ export const DUMPS: readonly Mutation[] = [
   },
   {
     name: 'import: a snapshot lacks the progress of a single machine',
-    file: `${SOURCE}/state-machine/features/operator/imports.ts`,
+    file: `${SOURCE}/toolkit/state-machine/features/operator/imports.ts`,
     find: 'this.#awaitedLinks.size === 0',
     replace: 'this.#awaitedLinks.size >= 0',
     test: IMPORT_DUMP,
@@ -129,7 +129,7 @@ export const DUMPS: readonly Mutation[] = [
   },
   {
     name: 'import: the rows of an older dump are not migrated',
-    file: `${SOURCE}/replay/dump/migration.ts`,
+    file: `${SOURCE}/features/dump/migration.ts`,
     find: '(this.#steps, data.field)',
     replace: '([], data.field)',
     test: IMPORT_DUMP,
@@ -145,7 +145,7 @@ export const DUMPS: readonly Mutation[] = [
   },
   {
     name: 'import: a repair drops the later parts of an entity',
-    file: `${SOURCE}/state-machine/features/operator/imports.ts`,
+    file: `${SOURCE}/toolkit/state-machine/features/operator/imports.ts`,
     find: 'found ??= ',
     replace: 'found = ',
     test: 'test/state-machine/repair/candidate.test.ts',
@@ -153,7 +153,7 @@ export const DUMPS: readonly Mutation[] = [
   },
   {
     name: 'import: a new entity takes a unique key of another',
-    file: `${SOURCE}/state-machine/transaction/create-record.ts`,
+    file: `${SOURCE}/toolkit/state-machine/transaction/create-record.ts`,
     find: 'changes.rows.assertUnique();',
     replace: '',
     test: COMMANDS,
@@ -161,7 +161,7 @@ export const DUMPS: readonly Mutation[] = [
   },
   {
     name: 'import: the access rule of a new entity sees its initial fields',
-    file: `${SOURCE}/state-machine/transaction/create-record.ts`,
+    file: `${SOURCE}/toolkit/state-machine/transaction/create-record.ts`,
     find: ' || group.features.guard?.hasSubscribersToCheck(machine)',
     replace: '',
     test: RECORDS,
@@ -169,7 +169,7 @@ export const DUMPS: readonly Mutation[] = [
   },
   {
     name: 'dump: secrets are revealed without a request',
-    file: `${SOURCE}/replay/dump/values.ts`,
+    file: `${SOURCE}/features/dump/values.ts`,
     find: '= revealsSecrets;',
     replace: '= revealsSecrets || true;',
     test: COMMANDS,
@@ -177,7 +177,7 @@ export const DUMPS: readonly Mutation[] = [
   },
   {
     name: 'dump: an outdated record is not migrated',
-    file: `${SOURCE}/state-machine/store/entities/read-record.ts`,
+    file: `${SOURCE}/toolkit/state-machine/store/entities/read-record.ts`,
     find: 'header.version !== store.version',
     replace: 'header.version > store.version',
     test: RECORDS,
@@ -185,7 +185,7 @@ export const DUMPS: readonly Mutation[] = [
   },
   {
     name: 'dump: a scan of records misses the changes in the cache',
-    file: `${SOURCE}/state-machine/store/entities/entity-store.ts`,
+    file: `${SOURCE}/toolkit/state-machine/store/entities/entity-store.ts`,
     find: 'isStale[at] ?',
     replace: 'isStale[at] && listed.length === 0 ?',
     test: RECORDS,
@@ -193,7 +193,7 @@ export const DUMPS: readonly Mutation[] = [
   },
   {
     name: 'dump: an older backup shows erased data',
-    file: `${SOURCE}/replay/dump/cluster-copy.ts`,
+    file: `${SOURCE}/features/dump/cluster-copy.ts`,
     find: '...laterErasures,',
     replace: '...laterErasures.slice(0, 0),',
     test: COMMANDS,

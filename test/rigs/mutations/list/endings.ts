@@ -1,6 +1,6 @@
 import type { Mutation } from '../mutation.js';
 
-const CLIENT = 'packages/decoraft/src/client';
+const CLIENT = 'packages/decoraft/src/toolkit/client';
 const COLLECTIONS = 'packages/collections/src';
 const CALLBACKS_TEST = 'test/client/endings/callbacks.slow.test.ts';
 const ENTRIES_TEST = 'test/client/endings/ephemeral-entries.slow.test.ts';

@@ -1,6 +1,6 @@
 import type { Mutation } from '../mutation.js';
 
-const SOURCE = 'packages/decoraft/src/host';
+const SOURCE = 'packages/decoraft/src/toolkit/host';
 const file = `${SOURCE}/health/node-health.ts`;
 const test = 'test/host/health/sick-nodes.slow.test.ts';
 

@@ -1,6 +1,6 @@
 import type { Mutation } from '../mutation.js';
 
-const SOURCE = 'packages/decoraft/src/state-machine/features/repair';
+const SOURCE = 'packages/decoraft/src/features/repair';
 const test = 'test/state-machine/repair/linked-keys.test.ts';
 
 /** Repairs of the keys that transactions have changed together. */

@@ -1,8 +1,8 @@
 import type { Mutation } from '../mutation.js';
 
 const SOURCES = 'packages/decoraft/src';
-const MEMBER = `${SOURCES}/membership/member.ts`;
-const REGISTRY = `${SOURCES}/membership/registry/member-registry.machine.ts`;
+const MEMBER = `${SOURCES}/features/membership/member.ts`;
+const REGISTRY = `${SOURCES}/features/membership/registry/member-registry.machine.ts`;
 const REGISTRY_TEST = 'packages/decoraft/test/membership/registry.test.ts';
 const SUCCESSION = 'test/membership/succession.slow.test.ts';
 
@@ -28,7 +28,7 @@ export const MEMBERS: readonly Mutation[] = [
     name: 'members: the heartbeats of a replaced process delay its end',
     test: 'packages/decoraft/test/membership/heartbeats.test.ts',
     title: 'ignores heartbeats of the replaced',
-    file: `${SOURCES}/membership/heartbeats/failure-detector.ts`,
+    file: `${SOURCES}/features/membership/heartbeats/failure-detector.ts`,
     find: "incarnation }) === 'current';",
     replace: "incarnation }) !== 'unknown';",
   },
@@ -77,7 +77,7 @@ export const MEMBERS: readonly Mutation[] = [
     test: SUCCESSION,
     title: 'has no successor too early',
     focus: 'rivals',
-    file: `${SOURCES}/membership/registry/membership-state.ts`,
+    file: `${SOURCES}/features/membership/registry/membership-state.ts`,
     find: 'if (transaction.handovers.has(name)) return;',
     replace: '',
   },
@@ -85,7 +85,7 @@ export const MEMBERS: readonly Mutation[] = [
     name: 'members: an old confirmation finishes a later handover',
     test: REGISTRY_TEST,
     title: 'a confirmation from before',
-    file: `${SOURCES}/membership/registry/membership-state.ts`,
+    file: `${SOURCES}/features/membership/registry/membership-state.ts`,
     find: ' || handover.version > version',
     replace: '',
   },
@@ -93,7 +93,7 @@ export const MEMBERS: readonly Mutation[] = [
     name: 'members: the revocation of a member in the list is forgotten',
     test: REGISTRY_TEST,
     title: 'forgets the oldest revocations',
-    file: `${SOURCES}/membership/registry/revocations.ts`,
+    file: `${SOURCES}/features/membership/registry/revocations.ts`,
     find: 'if (!members.has(oldest)) ',
     replace: '',
   },
@@ -132,14 +132,14 @@ export const MEMBERS: readonly Mutation[] = [
     name: 'members: SIGTERM closes a node before the members of its process',
     test: 'test/membership/members.process.test.ts',
     title: 'SIGTERM',
-    file: `${SOURCES}/server/node/start-node.ts`,
+    file: `${SOURCES}/node/start-node.ts`,
     find: 'await Promise.all(processWorkers.sayFarewells());',
     replace: '',
   },
   {
     name: 'members: the leader reads an empty registry while an earlier release is active',
     test: 'test/membership/earlier-release.slow.test.ts',
-    file: `${SOURCES}/server/group/raft-service.ts`,
+    file: `${SOURCES}/toolkit/server/group/raft-service.ts`,
     find: 'machineId(name))?.active.instance;',
     replace: 'machineId(name))?.newest.instance;',
   },
@@ -172,7 +172,7 @@ export const MEMBERS: readonly Mutation[] = [
     name: 'members: a member leads by its view of a former cluster',
     test: SUCCESSION,
     title: 'still shows the former cluster',
-    file: `${SOURCES}/membership/local-members.ts`,
+    file: `${SOURCES}/features/membership/local-members.ts`,
     find: 'return incarnation === leader.incarnation;',
     replace: 'return false;',
   },
@@ -188,7 +188,7 @@ export const MEMBERS: readonly Mutation[] = [
     name: 'members: an observer that is not current names a leader',
     test: SUCCESSION,
     title: 'name no leader and no owner',
-    file: `${SOURCES}/membership/observer.ts`,
+    file: `${SOURCES}/features/membership/observer.ts`,
     find: 'if (!leader || !this.isCurrent) return undefined;',
     replace: 'if (!leader) return undefined;',
   },
@@ -196,7 +196,7 @@ export const MEMBERS: readonly Mutation[] = [
     name: 'members: an observer misses changes without a warning',
     test: SUCCESSION,
     title: 'receives its members again',
-    file: `${SOURCES}/membership/observer.ts`,
+    file: `${SOURCES}/features/membership/observer.ts`,
     find: 'this.#resetListeners.size === 0',
     replace: 'this.#resetListeners.size < 0',
   },
@@ -204,7 +204,7 @@ export const MEMBERS: readonly Mutation[] = [
     name: 'members: a ring that is not current names an owner',
     test: SUCCESSION,
     title: 'name no leader and no owner',
-    file: `${SOURCES}/sharding/live-ring.ts`,
+    file: `${SOURCES}/features/sharding/live-ring.ts`,
     find: 'isCurrent(observer, weights) ? withWeights(ids, weights?.view) : []',
     replace: 'withWeights(ids, weights?.view)',
   },

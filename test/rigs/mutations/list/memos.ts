@@ -1,7 +1,7 @@
 import type { Mutation } from '../mutation.js';
 
-const REPLICA = 'packages/decoraft/src/state-machine/replica';
-const TRANSACTION = 'packages/decoraft/src/state-machine/transaction';
+const REPLICA = 'packages/decoraft/src/toolkit/state-machine/replica';
+const TRANSACTION = 'packages/decoraft/src/toolkit/state-machine/transaction';
 const CLOCK = 'test/state-machine/nested/live-clock.slow.test.ts';
 const PARTS = 'test/state-machine/nested/remembered-parts.test.ts';
 const RANDOM = 'test/state-machine/nested/live.random.slow.test.ts';
@@ -111,14 +111,14 @@ export const MEMOS: readonly Mutation[] = [
   {
     name: 'a memo admits to each key',
     test: PARTS,
-    file: 'packages/decoraft/src/state-machine/features/access/entity-access.ts',
+    file: 'packages/decoraft/src/toolkit/state-machine/features/access/entity-access.ts',
     find: '${call.operation} ${key}`',
     replace: '${call.operation}`',
   },
   {
     name: 'a memo admits to each method',
     test: PARTS,
-    file: 'packages/decoraft/src/state-machine/features/access/entity-access.ts',
+    file: 'packages/decoraft/src/toolkit/state-machine/features/access/entity-access.ts',
     find: '${call.operation} ${key}`',
     replace: '${key}`',
   },
@@ -203,7 +203,7 @@ export const MEMOS: readonly Mutation[] = [
   {
     name: 'a memo that has read the clock receives no tick from its node',
     test: CLOCK,
-    file: 'packages/decoraft/src/host/services/live-queries.ts',
+    file: 'packages/decoraft/src/toolkit/host/services/live-queries.ts',
     find: 'getStartedNode(this.#host).replica.live.tick();',
     replace: '',
   },
@@ -285,7 +285,7 @@ export const MEMOS: readonly Mutation[] = [
   {
     name: 'a memo of a slow query is outdated before its other viewers have a turn',
     test: 'test/host/overload/users.slow.test.ts',
-    file: 'packages/decoraft/src/host/services/live-stream.ts',
+    file: 'packages/decoraft/src/toolkit/host/services/live-stream.ts',
     find: 'clock.monotonicMs() + durationMs',
     replace: 'clock.monotonicMs() - durationMs',
   },

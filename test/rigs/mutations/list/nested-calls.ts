@@ -1,6 +1,6 @@
 import type { Mutation } from '../mutation.js';
 
-const MACHINE = 'packages/decoraft/src/state-machine';
+const MACHINE = 'packages/decoraft/src/toolkit/state-machine';
 const BUILDS = 'test/state-machine/nested/builds.test.ts';
 const CALLS = 'test/state-machine/nested/calls.test.ts';
 const LIVE = 'test/state-machine/nested/live.test.ts';
@@ -117,7 +117,7 @@ export const NESTED_CALLS: readonly Mutation[] = [
   {
     name: 'nested calls: a live join fails during a build',
     test: BUILDS,
-    file: 'packages/decoraft/src/client/reads/live-stream.ts',
+    file: 'packages/decoraft/src/toolkit/client/reads/live-stream.ts',
     find: "isNotReady(thrown) || DecoraftError.from(thrown).nextStep === 'try later'",
     replace: 'isNotReady(undefined)',
   },

@@ -1,8 +1,8 @@
 import type { Mutation } from '../mutation.js';
 
 const SOURCES = 'packages/decoraft/src';
-const OPTIONS = `${SOURCES}/rpc/server/options.ts`;
-const RAFT_SERVICE = `${SOURCES}/server/group/raft-service.ts`;
+const OPTIONS = `${SOURCES}/toolkit/rpc/server/options.ts`;
+const RAFT_SERVICE = `${SOURCES}/toolkit/server/group/raft-service.ts`;
 const test = 'test/server/node/parts.test.ts';
 
 /** A node that is assembled by hand lacks a protection of `startNode`. */
@@ -38,14 +38,14 @@ export const PARTS: readonly Mutation[] = [
   {
     name: 'parts: the metrics ignore DECORAFT_MONITOR_TOKEN',
     test,
-    file: `${SOURCES}/server/monitoring/monitor.ts`,
+    file: `${SOURCES}/features/monitoring/monitor.ts`,
     find: "variables['DECORAFT_MONITOR_TOKEN']",
     replace: "variables['']",
   },
   {
     name: 'parts: a group ignores DECORAFT_BACKUP',
     test,
-    file: `${SOURCES}/server/group/options.ts`,
+    file: `${SOURCES}/toolkit/server/group/options.ts`,
     find: "variables['DECORAFT_BACKUP']",
     replace: "variables['']",
   },
@@ -66,9 +66,9 @@ export const PARTS: readonly Mutation[] = [
   {
     name: 'parts: a replay starts the real node',
     test,
-    file: `${SOURCES}/replay/program.ts`,
-    find: 'if (!globals[RECEIVER]) return;',
-    replace: 'if (globals) return;',
+    file: `${SOURCES}/toolkit/project/intercept.ts`,
+    find: 'if (!programReceiver.get()) return;',
+    replace: 'if (programReceiver) return;',
   },
   {
     name: 'parts: a group does not note its compiled code',
@@ -80,7 +80,7 @@ export const PARTS: readonly Mutation[] = [
   {
     name: 'parts: the process survives a fatal error that no code handles',
     test: 'test/server/node/parts.process.test.ts',
-    file: `${SOURCES}/server/group/group-lifecycle.ts`,
+    file: `${SOURCES}/toolkit/server/group/group-lifecycle.ts`,
     find: "listenerCount('failed') === 0",
     replace: "listenerCount('failed') < 0",
   },

@@ -1,6 +1,6 @@
 import type { Mutation } from '../mutation.js';
 
-const SOURCE = 'packages/decoraft/src/state-machine';
+const SOURCE = 'packages/decoraft/src/toolkit/state-machine';
 const test = 'test/state-machine/upgrades/rollback.slow.test.ts';
 const APPLICATION = 'test/state-machine/upgrades/application.test.ts';
 
@@ -24,14 +24,14 @@ export const ROLLBACKS: readonly Mutation[] = [
     name: 'a new part keeps a migration that has failed in its root',
     test,
     title: 'for a split after a failed switch',
-    file: `${SOURCE}/features/split/feature.ts`,
+    file: 'packages/decoraft/src/features/split/feature.ts',
     find: 'return isAhead || ',
     replace: 'return ',
   },
   {
     name: 'a new part keeps an index whose build has failed in its root',
     test: 'test/state-machine/indexes/parts.test.ts',
-    file: `${SOURCE}/features/split/feature.ts`,
+    file: 'packages/decoraft/src/features/split/feature.ts',
     find: ' || own.release > other.release',
     replace: '',
   },
@@ -45,7 +45,7 @@ export const ROLLBACKS: readonly Mutation[] = [
   {
     name: 'after a rollback, a message of the bad release blocks its queue',
     test,
-    file: `${SOURCE}/features/split/messages.ts`,
+    file: 'packages/decoraft/src/features/split/messages.ts',
     find: 'mayBeOlder && !isWithdrawn &&',
     replace: 'mayBeOlder &&',
   },
@@ -81,7 +81,7 @@ export const ROLLBACKS: readonly Mutation[] = [
   },
   {
     name: 'a candidate runs its own timer and the retry',
-    file: 'packages/decoraft/src/state-machine/features/repair/candidate.ts',
+    file: 'packages/decoraft/src/features/repair/candidate.ts',
     find: 'args && !isStrayRetry',
     replace: 'args',
     test: 'test/state-machine/repair/candidate.test.ts',
@@ -89,7 +89,7 @@ export const ROLLBACKS: readonly Mutation[] = [
   },
   {
     name: 'a repair replaces a state that its plan has not shown',
-    file: 'packages/decoraft/src/host/services/repair-service.ts',
+    file: 'packages/decoraft/src/features/repair/repair.service.ts',
     find: 'if (refusal) return refusal;',
     replace: '',
     test: 'test/state-machine/repair/command-line.slow.test.ts',

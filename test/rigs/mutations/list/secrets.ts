@@ -5,14 +5,14 @@ const SOURCE = 'packages/decoraft/src';
 export const SECRETS: readonly Mutation[] = [
   {
     name: 'secrets: the replies to the console contain their texts',
-    file: `${SOURCE}/host/services/masked-replies.ts`,
+    file: `${SOURCE}/toolkit/host/services/masked-replies.ts`,
     find: 'isSecret(leaf) ? SECRET_MASK :',
     replace: 'isSecret(leaf) && !SECRET_MASK ? leaf :',
     test: 'test/state-machine/secrets/marker.slow.test.ts',
   },
   {
     name: 'secrets: the error of a command quotes a revealed text',
-    file: `${SOURCE}/base/sandbox.ts`,
+    file: `${SOURCE}/toolkit/base/sandbox.ts`,
     find: 'throw revealed.maskError(thrown);',
     replace: 'throw thrown;',
     test: 'test/state-machine/secrets/secret.test.ts',

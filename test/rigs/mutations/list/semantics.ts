@@ -1,6 +1,6 @@
 import type { Mutation } from '../mutation.js';
 
-const SOURCES = 'packages/decoraft/src/state-machine';
+const SOURCES = 'packages/decoraft/src/toolkit/state-machine';
 const test = 'test/semantics/switch.test.ts';
 
 export const SEMANTICS: readonly Mutation[] = [
@@ -21,7 +21,7 @@ export const SEMANTICS: readonly Mutation[] = [
   {
     name: 'formats: a directory of an older format is locked before its refusal',
     test: 'test/semantics/older-format.test.ts',
-    file: 'packages/decoraft/src/storage/durable-storage.ts',
+    file: 'packages/decoraft/src/toolkit/storage/durable-storage.ts',
     find: 'if (isNative) await readMetadata(disk, directory);',
     replace: '',
   },

@@ -1,6 +1,6 @@
 import type { Mutation } from '../mutation.js';
 
-const SPLIT = 'packages/decoraft/src/state-machine/features/split';
+const SPLIT = 'packages/decoraft/src/features/split';
 
 /** Splits of placed groups. They must keep the guarantees of one group: C39 to C41, C50. */
 export const SPLITS: readonly Mutation[] = [
@@ -8,7 +8,7 @@ export const SPLITS: readonly Mutation[] = [
     name: 'a restore finds no placement table while an earlier release of Decoraft is active',
     test: 'test/semantics/semantics.slow.test.ts',
     title: 'starts a node that has the recorded state',
-    file: 'packages/decoraft/src/replay/relations.ts',
+    file: 'packages/decoraft/src/features/placement/find-table.ts',
     find: '?.active.instance as',
     replace: '?.newest.instance as',
   },
@@ -17,7 +17,7 @@ export const SPLITS: readonly Mutation[] = [
     test: 'test/state-machine/split/split.test.ts',
     point: 'C39',
     focus: 'splits',
-    file: 'packages/decoraft/src/state-machine/store/entities/entity-store.ts',
+    file: 'packages/decoraft/src/toolkit/state-machine/store/entities/entity-store.ts',
     find: '    this.#ownership.noteChange(this.machine.id, key);\n',
     replace: '',
   },
@@ -68,7 +68,7 @@ export const SPLITS: readonly Mutation[] = [
     test: 'test/state-machine/split/attacks.test.ts',
     point: 'C41',
     focus: 'splits',
-    file: 'packages/decoraft/src/placement/splits.ts',
+    file: 'packages/decoraft/src/features/placement/splits.ts',
     find: 'index: getIndex(at)',
     replace: 'index: 10',
   },
@@ -96,7 +96,7 @@ export const SPLITS: readonly Mutation[] = [
     test: 'test/state-machine/split/subscribe.test.ts',
     point: 'C41',
     focus: 'subscribers',
-    file: 'packages/decoraft/src/state-machine/replica/replica-core.ts',
+    file: 'packages/decoraft/src/toolkit/state-machine/replica/replica-core.ts',
     find: '        this.features.ownership.assertHolds(event.machine.id, key);\n',
     replace: '',
   },
@@ -122,7 +122,7 @@ export const SPLITS: readonly Mutation[] = [
     test: 'test/state-machine/split/clients.slow.test.ts',
     point: 'C40',
     focus: 'splits',
-    file: 'packages/decoraft/src/state-machine/replica/replica-core.ts',
+    file: 'packages/decoraft/src/toolkit/state-machine/replica/replica-core.ts',
     find: '      for (const feature of this.features.all) feature.sessionRemoved?.(session.id);\n',
     replace: '',
   },
@@ -139,7 +139,7 @@ export const SPLITS: readonly Mutation[] = [
     test: 'test/state-machine/split/scenarios.slow.test.ts',
     title: 'lets no command overtake one that has not reached',
     point: 'C39',
-    file: 'packages/decoraft/src/client/group-client.ts',
+    file: 'packages/decoraft/src/toolkit/client/group-client.ts',
     find: '    this.#keepOrder(child, client);\n',
     replace: '',
   },
@@ -148,7 +148,7 @@ export const SPLITS: readonly Mutation[] = [
     test: 'test/state-machine/split/attacks.test.ts',
     title: 'moves a pending message with the hand-over',
     point: 'C39',
-    file: 'packages/decoraft/src/state-machine/features/split/split.ts',
+    file: 'packages/decoraft/src/features/split/split.ts',
     find: '    this.#messages.sendPending(child);\n',
     replace: '',
   },
@@ -156,7 +156,7 @@ export const SPLITS: readonly Mutation[] = [
     name: 'a child removes an ended session before its entities have arrived',
     test: 'test/state-machine/split/attacks.test.ts',
     title: 'calls sessionEnded of a moved entity',
-    file: 'packages/decoraft/src/state-machine/replica/replica-core.ts',
+    file: 'packages/decoraft/src/toolkit/state-machine/replica/replica-core.ts',
     find: 'if (!this.features.ownership.isReady) return;',
     replace:
       'if (!this.features.ownership.isReady) return this.sessions.restore([...this.sessions.alive()]);',
@@ -166,7 +166,7 @@ export const SPLITS: readonly Mutation[] = [
     test: 'test/state-machine/split/scenarios.slow.test.ts',
     title: 'stays alive in a child that the client has never called',
     point: 'C40',
-    file: 'packages/decoraft/src/host/duties/session-keeper.ts',
+    file: 'packages/decoraft/src/toolkit/host/duties/session-keeper.ts',
     find: 'isRoot ? replica.sessions.alive() : []',
     replace: 'replica.sessions.alive()',
   },

@@ -1,14 +1,14 @@
 import type { Mutation } from '../mutation.js';
 
 const SOURCES = 'packages/decoraft/src';
-const RUNS = `${SOURCES}/state-machine/features/workflows`;
+const RUNS = `${SOURCES}/features/workflows/engine`;
 
 /** A run never ends, or a step has its effect twice or not at all. */
 export const WORKFLOWS: readonly Mutation[] = [
   {
     name: 'workflows: a new leader does not repeat the pending service calls',
     focus: 'bookings',
-    file: `${SOURCES}/server/workflows/service-caller.ts`,
+    file: `${SOURCES}/features/workflows/services/service-caller.ts`,
     find: 'if (this.#needsScan) this.#scan();',
     replace: '',
   },
@@ -29,14 +29,14 @@ export const WORKFLOWS: readonly Mutation[] = [
   {
     name: 'workflows: a run continues on the newest release',
     focus: 'pins',
-    file: `${SOURCES}/state-machine/replica/registry/pinned-code.ts`,
+    file: `${SOURCES}/toolkit/state-machine/replica/registry/pinned-code.ts`,
     find: 'machine.findCode(part, pin)',
     replace: 'machine.active.instance.constructor',
   },
   {
     name: 'workflows: a message loses its reply on the way to another group',
     focus: 'replies',
-    file: `${SOURCES}/state-machine/replica/messages/message.ts`,
+    file: `${SOURCES}/toolkit/state-machine/replica/messages/message.ts`,
     find: '? { ...readCall(reader),',
     replace: '? void { ...readCall(reader),',
   },
@@ -105,7 +105,7 @@ export const WORKFLOWS: readonly Mutation[] = [
   },
   {
     name: 'a generator outside of the class is not followed',
-    file: 'packages/decoraft/src/state-machine/features/workflows/step-ledger.ts',
+    file: 'packages/decoraft/src/features/workflows/engine/step-ledger.ts',
     find: 'this.add(generator);',
     replace: '',
     test: 'test/state-machine/workflows/helpers.slow.test.ts',
@@ -113,7 +113,7 @@ export const WORKFLOWS: readonly Mutation[] = [
   },
   {
     name: 'a loop may swallow a step',
-    file: 'packages/decoraft/src/state-machine/features/workflows/step-ledger.ts',
+    file: 'packages/decoraft/src/features/workflows/engine/step-ledger.ts',
     find: 'this.#lost.add(request);',
     replace: '',
     test: 'test/state-machine/workflows/helpers.slow.test.ts',

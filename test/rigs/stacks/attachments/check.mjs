@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { after, afterEach, before, test } from 'node:test';
 import { pathToFileURL } from 'node:url';
+import { Eraser } from 'decoraft/features/erasure';
 import { build } from 'rolldown';
 import { freePeers, until } from '../../../support/node-process.js';
 import { createReader } from '../reader.mjs';
@@ -110,7 +111,7 @@ void test('an erasure and a closed project delete their files, through an outage
   await other.project.close();
   await signOutAll();
   const admin = new ClusterAdmin({ addresses: [address], secret });
-  await admin.erase({ principal: 'member' }).finally(() => admin.close());
+  await new Eraser(admin, { principal: 'member' }).erase().finally(() => admin.close());
   await node.kill('SIGKILL');
   store.proxy.setFault('none');
   startNode();

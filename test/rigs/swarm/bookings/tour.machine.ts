@@ -1,4 +1,4 @@
-import { signal, type Steps, Workflow, workflow } from 'decoraft';
+import { signal, type Steps, Workflow, workflow } from 'decoraft/workflows';
 import { causeBug } from '../../../support/bug.js';
 import { PAUSE_MS, Venue } from './booking.machine.js';
 import type { Cashier } from './cashier.service.js';

@@ -1,5 +1,6 @@
 import type { StateMachine } from 'decoraft';
 import type { Cluster, IndexPage } from 'decoraft/client';
+import { Split } from 'decoraft/internal/features/split';
 import { isBlocked } from 'decoraft/internal/protocol';
 import { choose, type Stage } from 'decoraft/internal/testing';
 import { entities } from 'decoraft/server';
@@ -99,9 +100,9 @@ export const builds: Feature = {
         if (!staged) return;
         note();
         count(staged.isRollback ? 'staged-rollback' : 'staged', String(staged.timeMs));
-        if (!replica.split.isChild) return;
+        if (!replica.get(Split).isChild) return;
         count('staged-in-part', String(staged.timeMs));
-        if (replica.split.isFrozen) count('frozen', String(staged.timeMs));
+        if (replica.get(Split).isFrozen) count('frozen', String(staged.timeMs));
         const own = replica.upgrades.listReleases().find(({ application }) => application === APPLICATION)!;
         const isLeftBehind = own.staged?.waitsFor.length === 0 && isBlocked(own);
         check(!isLeftBehind, 'parts-switch-together', `the root has switched, but ${group} is blocked`);

@@ -1,6 +1,6 @@
-import { ANONYMOUS, hasCode } from 'decoraft/internal/base';
-import { getNodeName, GROUP_METHOD, groupServiceName } from 'decoraft/internal/protocol';
-import { encodeValue } from 'decoraft/internal/rpc';
+import { hasCode } from 'decoraft/internal/base';
+import { ADMIN_SERVICE, getNodeName } from 'decoraft/internal/protocol';
+import { AdminServiceClient } from 'decoraft/internal/server';
 import { choose, type Stage } from 'decoraft/internal/testing';
 import type { RaftService } from 'decoraft/parts';
 import { entities } from 'decoraft/server';
@@ -73,16 +73,10 @@ class Vandal {
       dispute.nodes.map((each) => getNodeName(each.node)).filter((id) => id !== this.victim!.id),
     );
     this.#run.count('disputes', 'plaque');
-    operator.request(cluster.node(raft.id)!, 'accept', (_raft, { server }) =>
-      server.callLocally({
-        service: groupServiceName(raft.group),
-        method: GROUP_METHOD.acceptState,
-        payload: encodeValue({ index: dispute.index, keep }),
-        principal: ANONYMOUS,
-        idempotencyKey: '',
+    operator.request(cluster.node(raft.id)!, 'accept', () =>
+      new AdminServiceClient(raft.groupStatus.leaders, ADMIN_SERVICE, {
         timeoutMs: 10 * STEP_MS,
-        signal: new AbortController().signal,
-      }),
+      }).acceptState(dispute.index, keep),
     );
   }
 

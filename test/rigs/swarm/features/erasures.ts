@@ -1,4 +1,6 @@
-import { type EraseProposal, machineId } from 'decoraft/internal/protocol';
+import type { EraseProposal } from 'decoraft/internal/features/erasure';
+import { Split } from 'decoraft/internal/features/split';
+import { machineId } from 'decoraft/internal/protocol';
 import { choose, type Stage } from 'decoraft/internal/testing';
 import { entities } from 'decoraft/server';
 import { call, check, type Feature, listReplicas } from '../feature.js';
@@ -20,7 +22,7 @@ export const erasures: Feature = {
     const audited = new Map<string, readonly number[]>();
     function erase(stage: Stage, key: string): void {
       for (const { groupStatus, id, isLeader, replica } of listReplicas(stage)) {
-        if (!isLeader || !replica.split.isReady || !replica.split.holdsPartition(key)) continue;
+        if (!isLeader || !replica.get(Split).isReady || !replica.get(Split).holdsPartition(key)) continue;
         if (!replica.machines.activations.of(machineId('dossiers'))) continue;
         const { proposer } = groupStatus.node!;
         stage.operator.request(stage.cluster.node(id)!, 'erase', async () => {
@@ -28,7 +30,8 @@ export const erasures: Feature = {
           // A frozen part refuses the entry without an effect, and `ClusterAdmin` would repeat it.
           if (outcome.kind === 'error' && outcome.message.includes('changes no data until')) return;
           check(outcome.kind === 'value', 'erasures-apply', `the erasure of ${key} has failed`);
-          if (replica.split.holdsPartition(key)) erasedAt.set(key, Math.max(index, erasedAt.get(key) ?? 0));
+          if (replica.get(Split).holdsPartition(key))
+            erasedAt.set(key, Math.max(index, erasedAt.get(key) ?? 0));
           note();
         });
       }
@@ -54,7 +57,9 @@ export const erasures: Feature = {
         };
       },
       operate(stage) {
-        const isSplitting = listReplicas(stage).some(({ replica }) => replica.split.state.copy?.hasBegun);
+        const isSplitting = listReplicas(stage).some(
+          ({ replica }) => replica.get(Split).state.copy?.hasBegun,
+        );
         for (const key of ERASED_KEYS) if (draw() < (isSplitting ? 0.5 : 0.03)) erase(stage, key);
       },
       async audit(client) {
@@ -75,7 +80,7 @@ export const erasures: Feature = {
 export function createErasure(machine: string, key: string): EraseProposal {
   const targets = { principals: [], entities: [{ machine: machineId(machine), key }], shared: [] };
   return {
-    kind: 'erase',
+    kind: 'erasure.erase',
     ...targets,
     timeMs: 1,
     fingerprints: [key],

@@ -1,6 +1,7 @@
 import type { Principal } from 'decoraft';
 import type { Cluster, LiveQuery } from 'decoraft/client';
 import { DecoraftError, hasCode } from 'decoraft/internal/base';
+import { Split } from 'decoraft/internal/features/split';
 import { machineId } from 'decoraft/internal/protocol';
 import { decodeValue } from 'decoraft/internal/rpc';
 import type { Replica } from 'decoraft/internal/state-machine';
@@ -109,7 +110,7 @@ class Oracle {
   step(stage: Stage): void {
     for (const { groupStatus, machines, replica } of listReplicas(stage)) {
       const node = groupStatus.servingNode;
-      if (!machines.has('cards') || !node || node.snapshots.whenRestored() || !replica.split.isReady)
+      if (!machines.has('cards') || !node || node.snapshots.whenRestored() || !replica.get(Split).isReady)
         continue;
       this.#report(replica, () => this.#audiences.get(replica)?.step());
     }

@@ -1,8 +1,8 @@
 import type { Cluster } from 'decoraft/client';
-import { ANONYMOUS, type Clock, DecoraftError } from 'decoraft/internal/base';
-import { GROUP_METHOD, groupServiceName } from 'decoraft/internal/protocol';
-import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
-import { Eraser } from 'decoraft/internal/server';
+import { type Clock, DecoraftError } from 'decoraft/internal/base';
+import type { ServiceCaller } from 'decoraft/internal/client';
+import { Eraser } from 'decoraft/internal/features/erasure';
+import { GROUP_METADATA } from 'decoraft/internal/protocol';
 import { choose, type Stage, type WorkloadContext } from 'decoraft/internal/testing';
 import { entities } from 'decoraft/server';
 import { Bill, Claim, Club, Patron } from '../../../state-machine/erasure/generated/operations.js';
@@ -102,37 +102,31 @@ function openEraser(context: WorkloadContext, stage: Stage, principal: string): 
       return { cancel: () => clearTimeout(timer) };
     },
   };
-  const send = (part: string, request: object) => callLeader(context, stage, part, request);
-  return new Eraser(
-    { principal, includesCreated: true },
-    { call: send, clock, group: 'main', timeoutMs: STEP_TIMEOUT_MS },
-  );
+  const services = {
+    call: (request, options) => callLeader(context, stage, request, options),
+  } as ServiceCaller;
+  const admin = { services, group: 'main', timeoutMs: STEP_TIMEOUT_MS };
+  return new Eraser(admin, { principal, includesCreated: true }, clock);
 }
 
 /** Polls for the response, because a promise must not cross simulated processes. */
 async function callLeader(
   { sleep }: WorkloadContext,
   stage: Stage,
-  part: string,
-  request: object,
+  ...[request, options]: Parameters<ServiceCaller['call']>
 ): Promise<unknown> {
+  const part = options?.metadata?.[GROUP_METADATA];
   const leader = listReplicas(stage).find(({ group, isLeader }) => isLeader && group === part);
   if (!leader) throw new DecoraftError('Unavailable', `${part} has no leader`);
-  let response: Uint8Array | undefined;
-  stage.operator.request(stage.cluster.node(leader.id)!, 'erase', async (_raft, { server }) => {
-    response = await server.callLocally({
-      service: groupServiceName(part),
-      method: GROUP_METHOD.erase,
-      payload: encodeValue(request),
-      principal: ANONYMOUS,
-      idempotencyKey: '',
-      timeoutMs: STEP_TIMEOUT_MS,
-      signal: new AbortController().signal,
-    });
+  let response: { readonly value: unknown } | undefined;
+  stage.operator.request(stage.cluster.node(leader.id)!, 'erase', async () => {
+    response = {
+      value: await leader.groupStatus.leaders.services.call(request, { timeoutMs: STEP_TIMEOUT_MS }),
+    };
   });
   for (let waitedMs = 0; waitedMs < STEP_TIMEOUT_MS; waitedMs += POLL_MS) {
     await sleep(POLL_MS);
-    if (response) return decodeValue(response);
+    if (response) return response.value;
   }
   throw new DecoraftError('Unavailable', `a step of an erasure has failed in ${part}`);
 }

@@ -1,4 +1,5 @@
-import type { PauseProposal } from 'decoraft/internal/protocol';
+import { type PauseProposal, Pauses } from 'decoraft/internal/features/pauses';
+import { Split } from 'decoraft/internal/features/split';
 import { choose, type Stage } from 'decoraft/internal/testing';
 import type { RaftService } from 'decoraft/parts';
 import { check, type Feature, listReplicas } from '../feature.js';
@@ -16,14 +17,15 @@ export const pauses: Feature = {
   create: ({ note, random }) => ({
     operate(stage) {
       if (listPaused(stage).length > 0) note();
-      const isSplitting = listReplicas(stage).some(({ replica }) => !replica.split.isReady);
+      const isSplitting = listReplicas(stage).some(({ replica }) => !replica.get(Split).isReady);
       for (const root of listRoots(stage)) {
-        const { entities, pauses: own } = root.replica;
+        const { entities } = root.replica;
+        const own = root.replica.get(Pauses);
         const names = Array.from(entities.stores.values(), ({ machine }) => machine.name);
         if (names.length === 0 || random() >= (isSplitting ? 0.5 : 0.2)) continue;
         const isPaused = own.names.length === 0 || random() < 0.4;
         propose(stage, root, {
-          kind: 'pause',
+          kind: 'pauses.set',
           isPaused,
           machine: choose(random, isPaused ? names : own.names),
         });
@@ -40,11 +42,13 @@ export const pauses: Feature = {
 };
 
 function listRoots(stage: Stage): readonly RaftService[] {
-  return listReplicas(stage).filter(({ isLeader, replica }) => isLeader && !replica.split.isChild);
+  return listReplicas(stage).filter(({ isLeader, replica }) => isLeader && !replica.get(Split).isChild);
 }
 
 function listPaused(stage: Stage): readonly RaftService[] {
-  return listReplicas(stage).filter(({ isLeader, replica }) => isLeader && replica.pauses.names.length > 0);
+  return listReplicas(stage).filter(
+    ({ isLeader, replica }) => isLeader && replica.get(Pauses).names.length > 0,
+  );
 }
 
 /** A pause from the time of the faults may be applied at any later time. */
@@ -53,8 +57,8 @@ function keepResuming(stage: Stage): void {
   resuming.add(stage.world);
   const resume = (): void => {
     for (const root of listRoots(stage)) {
-      if (root.replica.pauses.names.length > 0)
-        propose(stage, root, { kind: 'pause', isPaused: false, machine: undefined });
+      if (root.replica.get(Pauses).names.length > 0)
+        propose(stage, root, { kind: 'pauses.set', isPaused: false, machine: undefined });
     }
     stage.world.after(RESUME_INTERVAL_MS, 'look', resume);
   };

@@ -1,4 +1,4 @@
-import { isMoving, PLACEMENT_NAME, type PlacementTable } from 'decoraft/internal/placement';
+import { isMoving, PLACEMENT_NAME, type PlacementTable } from 'decoraft/internal/features/placement';
 import type { Feature } from '../feature.js';
 
 /** The simulator itself splits `main` or a placed group, and checks that each key has one owner. */

@@ -1,9 +1,12 @@
+import { Candidate, type RepairProposal } from 'decoraft/internal/features/repair';
+import { Split } from 'decoraft/internal/features/split';
 import { localProject } from 'decoraft/internal/project';
-import { machineId, operationId, type RepairProposal, type SessionId } from 'decoraft/internal/protocol';
+import { machineId, operationId, type SessionId } from 'decoraft/internal/protocol';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
-import { Candidate, Replica } from 'decoraft/internal/state-machine';
+import type { Replica } from 'decoraft/internal/state-machine';
 import { choose, type Stage } from 'decoraft/internal/testing';
 import { entities } from 'decoraft/server';
+import { FullReplica } from '../../../support/replicas.js';
 import { call, check, type Feature, listReplicas } from '../feature.js';
 import { Tally } from '../machines/generated/operations.js';
 import type { Counts } from '../machines/tally.machine.js';
@@ -65,7 +68,9 @@ export const repairs: Feature = {
         },
       }),
       operate(stage) {
-        const isSplitting = listReplicas(stage).some(({ replica }) => replica.split.state.copy?.hasBegun);
+        const isSplitting = listReplicas(stage).some(
+          ({ replica }) => replica.get(Split).state.copy?.hasBegun,
+        );
         for (const key of KEYS) if (draw() < (isSplitting ? 0.5 : 0.05)) repair(stage, key, draw() < 0.7);
       },
       async audit(client) {
@@ -81,7 +86,9 @@ export const repairs: Feature = {
 };
 
 /** A replay only sees the states between two entries. */
-function mayPlan({ appliedIndex, machines, split, visibleIndex }: Replica, key: string): boolean {
+function mayPlan(replica: Replica, key: string): boolean {
+  const { appliedIndex, machines, visibleIndex } = replica;
+  const split = replica.get(Split);
   const isActive = machines.activations.of(machineId('tallies')) !== undefined;
   return isActive && split.isReady && split.holdsPartition(key) && appliedIndex === visibleIndex;
 }
@@ -90,7 +97,7 @@ function mayPlan({ appliedIndex, machines, split, visibleIndex }: Replica, key: 
  * Passes a command to a candidate that the replica has not run, and returns the repair for that difference.
  */
 function planMark(replica: Replica, key: string): RepairProposal | undefined {
-  const shadow = new Replica(replica.codec, { project: localProject });
+  const shadow = new FullReplica(replica.codec, { project: localProject });
   shadow.register('tallies', entities(Tally));
   const candidate = new Candidate(shadow, { releases: new Map() });
   const machine = machineId('tallies');

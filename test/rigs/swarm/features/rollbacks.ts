@@ -1,4 +1,5 @@
 import type { StateMachine } from 'decoraft';
+import { Split } from 'decoraft/internal/features/split';
 import { machineId, type RollbackStep } from 'decoraft/internal/protocol';
 import { planRollback } from 'decoraft/internal/state-machine';
 import { choose, type Stage } from 'decoraft/internal/testing';
@@ -82,7 +83,8 @@ export function switchRelease(
 ): RollbackStep | undefined {
   let requested: RollbackStep | undefined;
   for (const { groupStatus, id, isLeader, replica } of listReplicas(stage)) {
-    if (!isLeader || replica.split.isChild || !replica.machines.activations.of(machineId(machine))) continue;
+    if (!isLeader || replica.get(Split).isChild || !replica.machines.activations.of(machineId(machine)))
+      continue;
     const { application, release } = replica.machines.activations.of(machineId(machine))!;
     const { definitions, step } = planRollback(replica, { application, to })[0]!;
     if (step.from === step.to) continue;

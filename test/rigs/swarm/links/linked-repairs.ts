@@ -1,15 +1,14 @@
 import type { StateMachine } from 'decoraft';
+import { Candidate, type LinkedRepairProposal } from 'decoraft/internal/features/repair';
+import { Split } from 'decoraft/internal/features/split';
 import { localProject } from 'decoraft/internal/project';
-import {
-  type LinkedRepairProposal,
-  machineId,
-  operationId,
-  type SessionId,
-} from 'decoraft/internal/protocol';
+import { machineId, operationId, type SessionId } from 'decoraft/internal/protocol';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
-import { Candidate, getOriginal, Replica } from 'decoraft/internal/state-machine';
+import type { Replica } from 'decoraft/internal/state-machine';
+import { getOriginal } from 'decoraft/internal/state-machine';
 import { choose, type Stage } from 'decoraft/internal/testing';
 import { entities } from 'decoraft/server';
+import { FullReplica } from '../../../support/replicas.js';
 import { listReplicas, type Run } from '../feature.js';
 import { requestAtLeaders } from './leaders.js';
 
@@ -54,9 +53,9 @@ export function planRepair(
   // A replay only sees the states between two entries.
   if (replica.appliedIndex !== replica.visibleIndex) return undefined;
   const { args, key, method } = command;
-  if (!replica.split.isReady || !replica.split.holdsPartition(key.split('/')[0]!)) return undefined;
+  if (!replica.get(Split).isReady || !replica.get(Split).holdsPartition(key.split('/')[0]!)) return undefined;
   const machine = machineId(name);
-  const shadow = new Replica(replica.codec, { project: localProject });
+  const shadow = new FullReplica(replica.codec, { project: localProject });
   shadow.register(name, entities(type));
   const { release } = replica.machines.activations.of(machine)!;
   const candidate = new Candidate(shadow, { releases: new Map([[name, release]]) });
@@ -71,5 +70,5 @@ export function planRepair(
   if (differences.some(({ keepsTimers, remedy }) => keepsTimers || remedy.kind === 'impossible'))
     return undefined;
   const repairs = differences.flatMap(({ remedy }) => (remedy.kind === 'repair' ? remedy.repair : []));
-  return repairs.length > 0 ? { kind: 'linked-repair', repairs } : undefined;
+  return repairs.length > 0 ? { kind: 'repair.linked', repairs } : undefined;
 }

@@ -1,4 +1,5 @@
-import { cmd, index, type Principal, qry, StateMachine, type Steps, Workflow, workflow } from 'decoraft';
+import { cmd, index, type Principal, qry, StateMachine } from 'decoraft';
+import { type Steps, Workflow, workflow } from 'decoraft/workflows';
 
 /** Throws a TypeError in line 6, which the tests look for. */
 export function readLast(): number {

@@ -1,6 +1,8 @@
 /** `decoraft history replay --candidate` and `--keys`. */
+import type { CorrectedReplay } from 'decoraft/internal/features/repair';
 import { compareKeys, getRootGroup, isChildGroup, toJson } from 'decoraft/internal/protocol';
-import type { Chain, CorrectedReplay, Program } from 'decoraft/internal/replay';
+import type { Chain } from 'decoraft/internal/features/replay';
+import type { Program } from 'decoraft/internal/node';
 import { EXIT, type ExitCode, UsageError } from '../../command.js';
 import { formatCount, formatNumber } from '../../output.js';
 import { createAppLoader } from '../app.js';

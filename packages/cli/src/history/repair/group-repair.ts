@@ -1,14 +1,16 @@
-import {
-  decodeProposal,
-  MAX_LINKED_REPAIRS,
-  MAX_REPAIR_BYTES,
-  type RepairProposal,
-  type RepairResult,
-} from 'decoraft/internal/protocol';
-import type { Chain, CorrectedReplay, Span } from 'decoraft/internal/replay';
-import type { RepairClient } from 'decoraft/internal/server';
+import { decodeProposal } from 'decoraft/internal/protocol';
+import type { Chain } from 'decoraft/internal/features/replay';
 import { hostname, userInfo } from 'node:os';
 import { isDeepStrictEqual } from 'node:util';
+import {
+  type CorrectedReplay,
+  MAX_LINKED_REPAIRS,
+  MAX_REPAIR_BYTES,
+  type RepairClient,
+  type RepairProposal,
+  type RepairResult,
+  type Span,
+} from 'decoraft/internal/features/repair';
 import { loadApp } from '../app.js';
 import type { Invocation } from '../history-command.js';
 import { findSpans } from '../spans.js';
@@ -235,7 +237,7 @@ export class GroupRepair {
       ...(decodeProposal(each) as RepairProposal),
       operator: this.#operator,
     }));
-    const proposal = repairs.length === 1 ? repairs[0]! : ({ kind: 'linked-repair', repairs } as const);
+    const proposal = repairs.length === 1 ? repairs[0]! : ({ kind: 'repair.linked', repairs } as const);
     return this.#options.client.repair(victims[0]!.part, proposal);
   }
 }

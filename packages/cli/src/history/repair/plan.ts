@@ -3,8 +3,8 @@
  * has seen.
  */
 import { getErrorMessage } from 'decoraft/internal/base';
-import type { CandidateCode } from 'decoraft/internal/replay';
 import { readFileSync, renameSync, writeFileSync } from 'node:fs';
+import type { CandidateCode } from 'decoraft/internal/features/repair';
 import { UsageError } from '../../command.js';
 
 const FORMAT = 'decoraft history repair plan 1';

@@ -1,5 +1,5 @@
 import { escapeControls } from 'decoraft/internal/base';
-import { RepairClient } from 'decoraft/internal/server';
+import { RepairClient } from 'decoraft/internal/features/repair';
 import { defineClusterCommand, type Invocation } from '../../cluster/cluster-command.js';
 import { EXIT, type ExitCode, UsageError } from '../../command.js';
 import { readCredentials } from '../../credentials.js';

@@ -1,12 +1,8 @@
 /** Shows the keys that a corrected replay has found. */
 import { escapeControls } from 'decoraft/internal/base';
+import type { DescribedCall, KeyDifference, OutputDifference } from 'decoraft/internal/features/repair';
 import { encodeProposal, getRootGroup, type Outcome } from 'decoraft/internal/protocol';
-import {
-  type DescribedCall,
-  formatTime,
-  type KeyDifference,
-  type OutputDifference,
-} from 'decoraft/internal/replay';
+import { formatTime } from 'decoraft/internal/features/replay';
 import { decodeValue } from 'decoraft/internal/rpc';
 import { qualify } from '../../cluster/groups.js';
 import { formatCount } from '../../output.js';

@@ -1,11 +1,19 @@
-import type { SnapshotHeader } from '../../archive/index.js';
-import { ADMIN_ROLE, DecoraftError, NO_BYTES, onAbort } from '../../base/index.js';
-import { type GroupHost, type GroupMeters, listMembers, type RaftNode } from '../../host/index.js';
-import { getNodeName, type GroupMember } from '../../protocol/index.js';
-import { type Entry, type LogStore, type StoredSnapshot, toIndex } from '../../raft/index.js';
-import { findTable } from '../../replay/index.js';
-import { type CallContext, decodeValue, encodeValue, type Method, type Service } from '../../rpc/index.js';
-import { crc32, exportSnapshot, type NodeLog } from '../../storage/index.js';
+import type { SnapshotHeader } from './archive/index.js';
+import { ADMIN_ROLE, DecoraftError, NO_BYTES, onAbort } from '../../toolkit/base/index.js';
+import { type GroupHost, type GroupMeters, listMembers, type RaftNode } from '../../toolkit/host/index.js';
+import { getNodeName, type GroupMember } from '../../toolkit/protocol/index.js';
+import { type Entry, type LogStore, type StoredSnapshot, toIndex } from '../../toolkit/raft/index.js';
+import {
+  type CallContext,
+  decodeValue,
+  encodeValue,
+  type Method,
+  type Service,
+} from '../../toolkit/rpc/index.js';
+import type { RpcServer } from '../../toolkit/rpc/server/index.js';
+import { ServerGroups } from '../../toolkit/server/index.js';
+import { crc32, exportSnapshot, type NodeLog } from '../../toolkit/storage/index.js';
+import { findTable } from '../placement/index.js';
 
 /** Name of the server stream that serves backups. Never rename it. */
 export const BACKUP_METHOD = 'backup';
@@ -33,7 +41,7 @@ const PROGRESS_INTERVAL_MS = 1_000;
 interface BackedUpGroup extends Pick<GroupHost, 'group' | 'ports' | 'servingNode'> {
   readonly log: NodeLog | undefined;
   readonly meters: GroupMeters;
-  readonly isDeclared: (group: string) => boolean;
+  readonly server: RpcServer;
 }
 
 /**
@@ -87,7 +95,8 @@ export class BackupService implements Service {
     const { node } = this.#getRunning();
     await node.reads.linearize();
     const table = findTable(node);
-    const { isDeclared, ports } = this.#group;
+    const { ports, server } = this.#group;
+    const isDeclared = (name: string): boolean => ServerGroups.of(server).placed?.isDeclared(name) ?? false;
     const founded = table?.view().groups.flatMap(({ name }) => (table.isFounded(name) ? name : [])) ?? [];
     const undeclared = founded.filter((name) => !isDeclared(name)).join(', ');
     if (undeclared)
@@ -125,7 +134,7 @@ export class BackupService implements Service {
       const stored = await preparing;
       // After the snapshot, because a split may begin in the meantime.
       const needsEntries =
-        node.replica.split.hasNeighbours ||
+        node.replica.features.ownership.hasNeighbours ||
         !!findTable(node)
           ?.view()
           .groups.some(({ split }) => split);

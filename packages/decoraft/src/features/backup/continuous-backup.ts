@@ -5,18 +5,18 @@ import {
   openArchive,
   Uploader,
   UploadLimits,
-} from '../../archive/index.js';
-import { type Clock, DecoraftError, is, parseOptions, withTimeout } from '../../base/index.js';
+} from './archive/index.js';
+import { type Clock, DecoraftError, is, parseOptions, withTimeout } from '../../toolkit/base/index.js';
+import { fetchGroupInfo, type GroupMeters, type HostPorts, type RaftNode } from '../../toolkit/host/index.js';
 import {
-  type Duty,
-  fetchGroupInfo,
-  type GroupMeters,
-  type HostPorts,
-  type RaftNode,
-} from '../../host/index.js';
-import { type BackupState, DEFAULT_GROUP, getNodeName, type GroupInfo } from '../../protocol/index.js';
-import { toIndex } from '../../raft/index.js';
-import type { NodeLog, ObjectStore } from '../../storage/index.js';
+  type BackupState,
+  DEFAULT_GROUP,
+  getNodeName,
+  type GroupInfo,
+} from '../../toolkit/protocol/index.js';
+import { toIndex } from '../../toolkit/raft/index.js';
+import type { FeaturePart, LogCopy, Metrics } from '../../toolkit/server/index.js';
+import type { NodeLog, ObjectStore } from '../../toolkit/storage/index.js';
 
 /** The continuous backup of all groups of a node. Must be the same on all nodes. */
 export interface BackupOptions {
@@ -49,6 +49,8 @@ export interface BackupOptions {
   readonly maxBacklogBytes?: number;
 }
 
+/** The threshold of the shipped alert. */
+const HIGH_BACKUP_AGE_MS = 60_000;
 const DAY_MS = 86_400_000;
 /** Time for the last uploads of a node that no longer leads. */
 const FLUSH_TIMEOUT_MS = 2_000;
@@ -119,7 +121,8 @@ interface BackedUpGroup {
  * The continuous backup of one group on one node. Uploads while the node leads. In every role, keeps the
  * entries that are not uploaded yet in the log, so that the next leader can continue without a gap.
  */
-export class GroupBackup implements Duty {
+export class GroupBackup implements FeaturePart, LogCopy {
+  readonly logCopy = this;
   /** Failed uploads, verifications and deletions of this node. */
   errorCount = 0;
   readonly #group: BackedUpGroup;
@@ -203,6 +206,29 @@ export class GroupBackup implements Duty {
       this.#completeAtMs = backup.problem ? atMs : Math.max(this.#completeAtMs, atMs);
     }
     return this.state;
+  }
+
+  async readIndex(): Promise<number> {
+    return (await this.readState()).index;
+  }
+
+  findProblems(): readonly string[] {
+    const { ageMs, problem } = this.state;
+    if (problem) return [`backup: ${problem}`];
+    return ageMs > HIGH_BACKUP_AGE_MS ? [`backup: incomplete for ${Math.round(ageMs / 1_000)} s`] : [];
+  }
+
+  async measure(out: Metrics): Promise<void> {
+    if (!this.#group.node) return;
+    const { ageMs } = await this.readState();
+    out.gauge('decoraft_backup_age_seconds', 'Since the continuous backup was last complete.', ageMs / 1_000);
+    out.gauge(
+      'decoraft_backup_overdue_seconds',
+      'Delay of the deletion of old backups.',
+      this.overdueMs / 1_000,
+    );
+    out.gauge('decoraft_backup_other_histories', 'Backups by other clusters.', this.otherHistories.length);
+    out.counter('decoraft_backup_errors_total', 'Failed uploads, checks and deletions.', this.errorCount);
   }
 
   describe(node: RaftNode): Partial<GroupInfo> {

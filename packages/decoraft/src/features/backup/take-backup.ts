@@ -4,7 +4,7 @@ import {
   assertLocation,
   readCheckedData,
   writeNewArchive,
-} from '../../archive/index.js';
+} from './archive/index.js';
 import {
   type Clock,
   DecoraftError,
@@ -14,10 +14,14 @@ import {
   retry,
   systemClock,
   systemRandom,
-} from '../../base/index.js';
-import { DEFAULT_GROUP, getRootGroup, type GroupMember, groupServiceName } from '../../protocol/index.js';
-import type { Entry } from '../../raft/index.js';
-import { countBytes } from '../../replay/index.js';
+} from '../../toolkit/base/index.js';
+import {
+  DEFAULT_GROUP,
+  getRootGroup,
+  type GroupMember,
+  groupServiceName,
+} from '../../toolkit/protocol/index.js';
+import type { Entry } from '../../toolkit/raft/index.js';
 import {
   ChannelPool,
   type ClientCredentials,
@@ -26,9 +30,10 @@ import {
   encodeValue,
   methodId,
   serviceId,
-} from '../../rpc/index.js';
-import type { ObjectStore } from '../../storage/index.js';
+} from '../../toolkit/rpc/index.js';
+import type { ObjectStore } from '../../toolkit/storage/index.js';
 import { BACKUP_ENTRIES_METHOD, BACKUP_METHOD, type BackupHeader, PLACED_GROUPS_METHOD } from './backup.js';
+import { countBytes } from './count-bytes.js';
 
 /** A cluster with authentication requires credentials with the role `decoraft:admin`. */
 export interface TakeBackupOptions extends ClientCredentials {

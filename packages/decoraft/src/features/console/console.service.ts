@@ -1,28 +1,24 @@
-import { compareText, DecoraftError, describeWait, withTimeout } from '../base/index.js';
-import { DASHBOARD_SERVICE, findDashboard } from '../dashboard/index.js';
-import type { GroupMeters, HostPorts, PendingUpgrade, RaftNode } from '../host/index.js';
+import { compareText, DecoraftError, withTimeout } from '../../toolkit/base/index.js';
+import { DASHBOARD_SERVICE, findDashboard } from '../../toolkit/dashboard/index.js';
 import {
-  DIFFERING_STATES,
   describeStaged,
-  FAILING_SNAPSHOTS,
   isBlocked,
-  type BackupState,
   type Call,
   type EditableValue,
   getNodeName,
-  type GroupFaults,
   type GroupMember,
   type MessageList,
   type MessageSelection,
-  type RollbackRequest,
-  type RollbackStep,
-  type UndecidedCall,
-} from '../protocol/index.js';
-import { decodeValue, encodeValue } from '../rpc/index.js';
-import type { RpcServer } from '../rpc/server/index.js';
-import { rpc, RpcService } from '../service/index.js';
-import { getApplication, groupByApplication, type Replica } from '../state-machine/index.js';
-import { type CommandHistory, describeCall } from './history.js';
+} from '../../toolkit/protocol/index.js';
+import { decodeValue, encodeValue } from '../../toolkit/rpc/index.js';
+import type { RpcServer } from '../../toolkit/rpc/server/index.js';
+import type { GroupStatus } from '../../toolkit/server/index.js';
+import { findProblems } from '../../toolkit/server/index.js';
+import { rpc, RpcService } from '../../toolkit/service/index.js';
+import { getApplication, groupByApplication, type Replica } from '../../toolkit/state-machine/index.js';
+import { GroupBackup } from '../backup/index.js';
+import { Pauses } from '../pauses/index.js';
+import { describeCall, getHistory } from './history.js';
 import {
   type CommandRecord,
   CONSOLE_SERVICE,
@@ -36,55 +32,14 @@ import {
   type VersionList,
 } from './records.js';
 
-/** Shorter waits are part of normal work. */
-const MIN_SHOWN_WAIT_MS = 1_000;
 const PROBE_TIMEOUT_MS = 2_000;
-/** The threshold of the shipped alert. */
-const HIGH_BACKUP_AGE_MS = 60_000;
-/** The thresholds of the shipped alert for named subscriptions. */
-const HIGH_LAG = { ageMs: 300_000, usedFraction: 0.5 } as const;
-
-/** One group on this node. Implemented by `GroupStatus`. */
-export interface ConsoleGroup {
-  readonly group: string;
-  readonly node: RaftNode | undefined;
-  readonly replica: Replica;
-  readonly members: readonly GroupMember[];
-  readonly meters: GroupMeters;
-  readonly history: CommandHistory;
-  readonly ports: HostPorts;
-  readonly pendingUpgrades: readonly PendingUpgrade[];
-  readonly awaitedCall: UndecidedCall | undefined;
-  readonly faultyMethods: readonly string[];
-  readonly quotaWarnings: readonly { readonly message: string }[];
-  readonly backup: { readonly url: string; readState(): Promise<BackupState> } | undefined;
-  readonly failure: DecoraftError | undefined;
-  readonly outOfService: DecoraftError | undefined;
-}
-
-/** Calls the members of a group. Implemented by `ClusterAdmin`. */
-export interface GroupAdmin {
-  promote(id: string): Promise<void>;
-  remove(id: string): Promise<void>;
-  transferLeadership(to: string): Promise<void>;
-  rollBack(request: RollbackRequest): Promise<readonly RollbackStep[]>;
-  setUpgradesHeld(isHeld: boolean): Promise<void>;
-  endSessions(principal: string): Promise<number>;
-  resolveMessages(action: 'retry' | 'discard', selection: MessageSelection): Promise<number>;
-  pause(machine: string): Promise<unknown>;
-  resume(machine: string): Promise<unknown>;
-  listFaults(): Promise<GroupFaults>;
-  close(): void;
-}
 
 export interface ConsoleServiceOptions {
   /** ID of this node. */
   readonly id: string;
   readonly server: RpcServer;
   readonly placesGroups?: boolean;
-  readonly groups: () => readonly ConsoleGroup[];
-  /** Also for a group on other nodes. */
-  readonly createAdmin: (group: string) => GroupAdmin;
+  readonly groups: () => readonly GroupStatus[];
   /** Calls a service of another node, with the permissions of this one. */
   readonly callNode: (
     id: string,
@@ -94,7 +49,7 @@ export interface ConsoleServiceOptions {
   ) => Promise<unknown>;
 }
 
-/** The figures of one node, which need no leader, and the changes that the console offers. */
+/** The figures of one node, which need no leader. For changes, the page calls the services of operators. */
 export class ConsoleService extends RpcService {
   static override readonly roles = ['decoraft:admin'];
 
@@ -160,7 +115,8 @@ export class ConsoleService extends RpcService {
     onlyFailed: boolean,
     showsHousekeeping?: boolean,
   ): readonly CommandRecord[] {
-    const { history, replica } = this.#getGroup(group);
+    const { replica } = this.#getGroup(group);
+    const history = getHistory(replica);
     const found: CommandRecord[] = [];
     const wanted = text.toLowerCase();
     for (const command of history.newestFirst(
@@ -189,15 +145,8 @@ export class ConsoleService extends RpcService {
       principal: timer.principal?.id,
       timeMs: timer.dueMs,
     }));
-    const { names: paused, pausable } = replica.pauses;
-    const machines = pausable.map((name) => ({ name, isPaused: paused.includes(name) }));
     const nowMs = node?.logClock.now() ?? replica.time;
-    return { count: timers.count + entities.timerCount, nowMs, next, machines };
-  }
-
-  /** Pauses or resumes the timers, messages and runs of a machine. */
-  @rpc setPaused(group: string, machine: string, isPaused: boolean): Promise<void> {
-    return this.#change(group, (admin) => (isPaused ? admin.pause(machine) : admin.resume(machine)));
+    return { count: timers.count + entities.timerCount, nowMs, next };
   }
 
   /** Reads the value at a path of the data browser for an edit; `undefined` if the path ends before a field. */
@@ -208,21 +157,6 @@ export class ConsoleService extends RpcService {
   /** Lists the messages and timers that have failed or wait. */
   @rpc messages(group: string, selection: MessageSelection): MessageList {
     return this.#getGroup(group).replica.messages.list(selection);
-  }
-
-  /** Retries or discards messages. */
-  @rpc resolveMessages(
-    group: string,
-    action: 'retry' | 'discard',
-    selection: MessageSelection,
-  ): Promise<void> {
-    return this.#change(group, (admin) => admin.resolveMessages(action, selection));
-  }
-
-  /** Lists the calls that have run out of time, memory or stack on any member. */
-  @rpc faults(group: string): Promise<GroupFaults> {
-    const admin = this.#options.createAdmin(group);
-    return admin.listFaults().finally(() => admin.close());
   }
 
   /** Compares the releases that the group runs with those of this node's build. */
@@ -255,43 +189,7 @@ export class ConsoleService extends RpcService {
     };
   }
 
-  /** Switches an application back to an earlier release, or shows what that would do. */
-  @rpc rollBack(group: string, request: RollbackRequest): Promise<readonly RollbackStep[]> {
-    const admin = this.#options.createAdmin(group);
-    return admin.rollBack(request).finally(() => admin.close());
-  }
-
-  /** Lets a learner vote when it has caught up. */
-  @rpc promote(group: string, id: string): Promise<void> {
-    return this.#change(group, (admin) => admin.promote(id));
-  }
-
-  /** Removes a member, unless no majority of the remaining voters responds. */
-  @rpc remove(group: string, id: string): Promise<void> {
-    return this.#change(group, (admin) => admin.remove(id));
-  }
-
-  /** Makes a voter the leader. */
-  @rpc transfer(group: string, id: string): Promise<void> {
-    return this.#change(group, (admin) => admin.transferLeadership(id));
-  }
-
-  /** Holds or releases the upgrades of all machines. */
-  @rpc holdUpgrades(group: string, isHeld: boolean): Promise<void> {
-    return this.#change(group, (admin) => admin.setUpgradesHeld(isHeld));
-  }
-
-  /** Ends all sessions of a principal, with their subscriptions and locks. */
-  @rpc endSessions(group: string, principal: string): Promise<void> {
-    return this.#change(group, (admin) => admin.endSessions(principal));
-  }
-
-  async #change(group: string, change: (admin: GroupAdmin) => Promise<unknown>): Promise<void> {
-    const admin = this.#options.createAdmin(group);
-    await change(admin).finally(() => admin.close());
-  }
-
-  #getGroup(name: string): ConsoleGroup {
+  #getGroup(name: string): GroupStatus {
     const found = this.#options.groups().find(({ group }) => group === name);
     if (found) return found;
     throw new DecoraftError(
@@ -319,11 +217,12 @@ function createHousekeepingFilter({ machines }: Replica) {
   };
 }
 
-async function describeGroup(group: ConsoleGroup): Promise<GroupRecord> {
+async function describeGroup(group: GroupStatus): Promise<GroupRecord> {
   const { node } = group;
   const ownCommit = node?.status().commit ?? 0;
-  const [backup, ...members] = await Promise.all([
-    group.backup?.readState(),
+  const backup = group.findPart(GroupBackup);
+  const [backupState, ...members] = await Promise.all([
+    backup?.readState(),
     ...group.members.map(async (member) => ({ ...member, appliedIndex: await probe(group, member) })),
   ]);
   // If this node lags, so does its commit index.
@@ -335,49 +234,20 @@ async function describeGroup(group: ConsoleGroup): Promise<GroupRecord> {
     term,
     commitIndex,
     members,
-    backupAgeMs: backup?.ageMs,
-    backupUrl: group.backup?.url,
-    problems: findProblems(group, backup),
+    backupAgeMs: backupState?.ageMs,
+    backupUrl: backup?.url,
+    problems: findProblems(group),
     messages: group.replica.messages.status,
-    pausedMachines: group.replica.pauses.names,
+    pausedMachines: group.replica.get(Pauses).names,
     faultyMethods: group.faultyMethods,
     quotaWarnings: group.quotaWarnings.map(({ message }) => message),
     undecidedIndex: group.awaitedCall?.position.index,
   };
 }
 
-/** Returns the faults of a group that this replica shows, except those of members and messages. */
-export function findProblems(group: ConsoleGroup, backup: BackupState | undefined): readonly string[] {
-  const { meters, ports } = group;
-  const stop = group.failure ?? group.outOfService;
-  const waits = ports.waits.list().filter(({ waitedMs }) => waitedMs >= MIN_SHOWN_WAIT_MS);
-  const problems = stop ? [stop.message] : waits.map(describeWait);
-  if (group.node?.hasDifferingStates) problems.push(DIFFERING_STATES);
-  const divergence = group.node?.verification.report;
-  if (divergence) problems.push(divergence);
-  else if (meters.hasDiverged) problems.push('replicas have diverged; see the log of this node');
-  if (group.node?.snapshots.isFailing) problems.push(FAILING_SNAPSHOTS);
-  problems.push(...findLaggingSubscriptions(group), ...group.replica.entities.describeFailed());
-  problems.push(...group.replica.tables.describeFailed(), ...group.replica.counters.problems);
-  if (backup?.problem) problems.push(`backup: ${backup.problem}`);
-  if (backup && !backup.problem && backup.ageMs > HIGH_BACKUP_AGE_MS)
-    problems.push(`backup: incomplete for ${Math.round(backup.ageMs / 1_000)} s`);
-  return problems;
-}
-
-function findLaggingSubscriptions({ node, replica }: ConsoleGroup): readonly string[] {
-  const nowMs = node?.logClock.now() ?? replica.time;
-  return replica.named.list().flatMap((record) => {
-    const { hasOverflowed, name, oldestTimeMs = nowMs, pendingEvents, usedFraction } = record;
-    if (hasOverflowed) return `subscription ${name} has lost events; see Sessions`;
-    const isBehind = nowMs - oldestTimeMs > HIGH_LAG.ageMs || usedFraction > HIGH_LAG.usedFraction;
-    return isBehind ? `subscription ${name} lags by ${pendingEvents} events; see Sessions` : [];
-  });
-}
-
 /** Returns the applied index of a member, if it responds in time. */
 async function probe(
-  { node, ports, replica }: ConsoleGroup,
+  { node, ports, replica }: GroupStatus,
   member: GroupMember,
 ): Promise<number | undefined> {
   const id = node?.members.findByName(member.id)?.id ?? member.id;

@@ -1,7 +1,15 @@
-import { ByteReader, ByteWriter, NO_BYTES } from '../base/index.js';
-import { type Call, type MachineId, type OperationId, type Outcome, toJson } from '../protocol/index.js';
-import { decodeValue, encodeValue } from '../rpc/index.js';
-import { type CallTable, type CommandPosition, decodeCall } from '../state-machine/index.js';
+import { ByteReader, ByteWriter, NO_BYTES } from '../../toolkit/base/index.js';
+import {
+  type Call,
+  type MachineId,
+  type OperationId,
+  type Outcome,
+  toJson,
+} from '../../toolkit/protocol/index.js';
+import { decodeValue, encodeValue } from '../../toolkit/rpc/index.js';
+import type { Feature } from '../../toolkit/server/index.js';
+import type { Replica } from '../../toolkit/state-machine/index.js';
+import { type CallTable, type CommandPosition, decodeCall } from '../../toolkit/state-machine/index.js';
 import type { CallRecord, CommandRecord } from './records.js';
 
 const MAX_COMMANDS = 500;
@@ -157,3 +165,26 @@ function describeValues(size: number, decode: () => readonly unknown[] | undefin
 function shorten(text: string): string {
   return text.length > MAX_TEXT_LENGTH ? `${Buffer.from(text.slice(0, MAX_TEXT_LENGTH)).toString()}…` : text;
 }
+
+/** Gives each group a history. */
+export const commandHistory: Feature = {
+  name: 'console',
+  attach({ replica }) {
+    const history = new CommandHistory();
+    histories.set(replica, history);
+    replica.listen({
+      onCommand(call, position, outcome) {
+        const table = replica.machines.activations.of(call.machine) ?? replica.operator.findTable(call);
+        history.add(table, call, position, outcome);
+      },
+      // A command does not say whose data it has.
+      onErased: () => history.clear(),
+    });
+    return undefined;
+  },
+};
+
+const histories = new WeakMap<Replica, CommandHistory>();
+
+/** @param replica Its group must have the feature {@link commandHistory}. */
+export const getHistory = (replica: Replica): CommandHistory => histories.get(replica)!;

@@ -1,4 +1,4 @@
-import type { GroupMember } from '../protocol/index.js';
+import type { GroupMember } from '../../toolkit/protocol/index.js';
 
 /** Name of the built-in service that the console calls. Its methods may change with every release. */
 export const CONSOLE_SERVICE = 'decoraft.console';
@@ -99,8 +99,6 @@ export interface TimerList {
   /** The current log time. */
   readonly nowMs: number;
   readonly next: readonly CallRecord[];
-  /** The machines that an operator can pause. */
-  readonly machines: readonly { readonly name: string; readonly isPaused: boolean }[];
 }
 
 export interface VersionList {

@@ -1,23 +1,32 @@
 /** Serves the console of a node, and decides which browsers may open it. */
-import { ADMIN_ROLE, DecoraftError } from '../../base/index.js';
-import { connect } from '../../client/index.js';
-import { CONSOLE_SERVICE, ConsoleService, loadPage } from '../../console/index.js';
-import { createUnreachableError } from '../../host/index.js';
-import { PLACEMENT_NAME } from '../../placement/index.js';
-import { getNodeName } from '../../protocol/index.js';
-import { isLoopback } from '../../rpc/index.js';
+import { ADMIN_ROLE, DecoraftError } from '../../toolkit/base/index.js';
+import { connect } from '../../toolkit/client/index.js';
+import { createUnreachableError } from '../../toolkit/host/index.js';
+import { PLACEMENT_NAME } from '../placement/index.js';
+import { getNodeName } from '../../toolkit/protocol/index.js';
+import { isLoopback } from '../../toolkit/rpc/index.js';
+import type { RpcServer } from '../../toolkit/rpc/server/index.js';
 import {
   createToken,
   type HttpRequest,
   type HttpResponse,
   isLocalRequest,
   type SecurityOptions,
-} from '../../rpc/server/index.js';
-import { ClusterAdmin } from '../admin/cluster-admin.js';
-import { splitAddress } from '../group/peers.js';
-import type { DecoraftNode } from './assemble-node.js';
+} from '../../toolkit/rpc/server/index.js';
+import type { RaftService } from '../../toolkit/server/index.js';
+import { splitAddress } from '../../toolkit/server/index.js';
+import { ConsoleService } from './console.service.js';
+import { loadPage } from './page.js';
+import { CONSOLE_SERVICE } from './records.js';
 
 type ConsoleMode = boolean | 'open';
+
+interface ConsoleNode {
+  readonly server: RpcServer;
+  /** The main group. */
+  readonly raft: RaftService;
+  readonly groups: ReadonlyMap<string, RaftService>;
+}
 
 interface ConsoleOptions {
   readonly origins: readonly string[];
@@ -29,7 +38,6 @@ const MODES: readonly ConsoleMode[] = [true, false, 'open'];
 /** The page renews its token by itself. */
 const TOKEN_TTL_MS = 300_000;
 const CONNECT_TIMEOUT_MS = 2_000;
-const CHANGE_TIMEOUT_MS = 15_000;
 
 const PRIVATE_HEADERS = {
   'cross-origin-opener-policy': 'same-origin',
@@ -64,10 +72,7 @@ export function resolveConsoleMode(options: {
   );
 }
 
-export function addConsole(
-  { groups, raft, server }: DecoraftNode,
-  { origins, secret }: ConsoleOptions,
-): void {
+export function addConsole({ groups, raft, server }: ConsoleNode, { origins, secret }: ConsoleOptions): void {
   const service = new ConsoleService({
     id: raft.id,
     server,
@@ -88,13 +93,6 @@ export function addConsole(
         await cluster.close();
       }
     },
-    createAdmin: (group) =>
-      new ClusterAdmin({
-        addresses: (groups.get(group) ?? raft).members.map(({ address }) => address),
-        group,
-        timeoutMs: CHANGE_TIMEOUT_MS,
-        transport: server.dialAsNode(raft.id),
-      }),
   });
   const isDirect = (request: HttpRequest): boolean =>
     isLocalRequest(request) || (server.authenticates && request.isEncrypted);

@@ -1,6 +1,7 @@
-import { DecoraftError } from '../../base/index.js';
+import { DecoraftError } from '../../toolkit/base/index.js';
 import {
   DEFAULT_GROUP,
+  type DeliverProposal,
   encodeProposal,
   encodeTimestampedProposal,
   type ErasureRecord,
@@ -8,20 +9,28 @@ import {
   getRootGroup,
   isChildGroup,
   type Proposal,
-} from '../../protocol/index.js';
-import { decodeValue, encodeValue } from '../../rpc/index.js';
-import { listMessagesInFlight, type SplitState } from '../../state-machine/features/split/index.js';
-import { CacheBudget, type Message, type Replica } from '../../state-machine/index.js';
-import { ErasureRepeater } from '../erase-again.js';
-import { type Chain, findStart, formatTime } from '../history.js';
-import { findMachines, hasPlacement, type NodeMachines } from '../machines.js';
-import { fitTogether, selectAll } from '../plan-restore.js';
-import { createLocalSupervisor } from '../read-ahead.js';
-import type { Relations } from '../cut.js';
-import type { WithReplay } from '../relations.js';
-import { Replay } from '../replay.js';
-import type { RestoreOptions } from '../restore.js';
-import { openSource, type Selection } from '../sources.js';
+} from '../../toolkit/protocol/index.js';
+import { listMessagesInFlight, Split, type SplitState } from '../split/index.js';
+import { CacheBudget, type Message, type Replica } from '../../toolkit/state-machine/index.js';
+import {
+  type Chain,
+  createLocalSupervisor,
+  findMachines,
+  findStart,
+  fitTogether,
+  formatTime,
+  hasPlacement,
+  type NodeCode,
+  openRepeater,
+  openSource,
+  type Relations,
+  type Repeater,
+  Replay,
+  type RestoreOptions,
+  selectAll,
+  type Selection,
+  type WithReplay,
+} from '../replay/index.js';
 
 /** Each entity is used once, so a larger cache would only take memory. */
 const CACHE_BYTES = 16 * 2 ** 20;
@@ -43,18 +52,18 @@ type Position = NonNullable<Relations['position']>;
 
 /** One consistent moment of a cluster, in which all known erasures have happened. */
 export class ClusterCopy {
-  readonly #node: NodeMachines;
+  readonly #node: NodeCode;
   readonly #options: CopyOptions;
   readonly #cache = new CacheBudget(CACHE_BYTES);
   /** By the name of the part. Each parent precedes its children. */
   readonly #positions = new Map<string, Position>();
   /** The queues and children of the parts that were opened. */
   readonly #splits = new Map<string, SplitState>();
-  #repeater!: ErasureRepeater;
+  #repeater!: Repeater;
   #later: ClusterCopy | undefined;
 
   /** Throws like `restoreBackup`. */
-  static async open(node: NodeMachines, options: CopyOptions): Promise<ClusterCopy> {
+  static async open(node: NodeCode, options: CopyOptions): Promise<ClusterCopy> {
     const copy = new ClusterCopy(node, options);
     const source = await openSource(options.from, options);
     const selected = await selectAll(source, options, source.groups);
@@ -64,11 +73,11 @@ export class ClusterCopy {
       if (position) copy.#positions.set(part, position);
     }
     const recorder = options.erasures === undefined ? undefined : await openSource(options.erasures, options);
-    copy.#repeater = await ErasureRepeater.open(source, recorder, copy.timeMs);
+    copy.#repeater = await openRepeater(node.parts, source, recorder, copy.timeMs);
     return copy;
   }
 
-  private constructor(node: NodeMachines, options: CopyOptions) {
+  private constructor(node: NodeCode, options: CopyOptions) {
     this.#node = node;
     this.#options = options;
   }
@@ -102,7 +111,7 @@ export class ClusterCopy {
         await replay.startAt(findStart(chain, index));
         await replay.runTo(index);
         replica.calls.supervisor = createLocalSupervisor(part);
-        if (parent && !replica.split.isReady) finishHandOver(replica, part, parent);
+        if (parent && !replica.features.ownership.isReady) finishHandOver(replica, part, parent);
         await this.#repeater.repeat(part, replica, [
           ...(await this.#repeater.read(part, timeMs)),
           ...laterErasures,
@@ -111,7 +120,7 @@ export class ClusterCopy {
         await replay.close();
         throw thrown;
       }
-      this.#splits.set(part, replica.split.state);
+      this.#splits.set(part, replica.get(Split).state);
       yield replay;
     }
   }
@@ -128,7 +137,7 @@ export class ClusterCopy {
         const opposite = this.#splits
           .get(link.group)
           ?.links.find((one) => one.group === part && one.lane === link.lane);
-        return listMessagesInFlight({ encode: encodeValue, decode: decodeValue }, link, opposite);
+        return listMessagesInFlight(link, opposite);
       }),
     );
   }
@@ -139,7 +148,7 @@ export class ClusterCopy {
     this.#later ??= await ClusterCopy.open(this.#node, { from, createDirectory, onProgress, signal });
     const records: (readonly ErasureRecord[])[] = [];
     for await (const replay of this.#later.openParts(group)) {
-      const { forgottenUntilMs, records: own } = replay.replica.erasures.memory;
+      const { forgottenUntilMs, records: own } = replay.replica.features.erased;
       await replay.close();
       records.push(own);
       if (forgottenUntilMs < this.timeMs) continue;
@@ -174,8 +183,15 @@ export class ClusterCopy {
 /** The parent has given up the keys, but their last changes are still in its queue. */
 function finishHandOver(child: Replica, name: string, parent: SplitState): void {
   const { outgoing } = parent.links.find(({ group, lane }) => group === name && lane === 'state')!;
-  applyLocally(child, { kind: 'deliver', group: child.split.state.parent, lane: 'state', parts: outgoing });
-  if (!child.split.isReady)
+  const split = child.get(Split);
+  const delivery: DeliverProposal = {
+    kind: 'split.deliver',
+    group: split.parent,
+    lane: 'state',
+    parts: outgoing,
+  };
+  applyLocally(child, delivery);
+  if (!split.isReady)
     throw new DecoraftError(
       'Unavailable',
       `${name} cannot finish its split at this moment; retry, or choose another moment`,

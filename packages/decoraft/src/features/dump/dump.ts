@@ -1,19 +1,4 @@
-/**
- * # Dumps
- *
- * Turns a backup into tables that other programs can read. It runs on the operator's computer, with the user's
- * classes, so each entity appears as its queries would see it: migrated, and with the initial values of new fields.
- * Only outdated records and rows run code of those classes.
- *
- * - `cluster-copy.ts` opens one consistent moment of all groups.
- * - This file visits its machines, timers and messages.
- * - `tables.ts` collects their lines, `layout.ts` spreads a value over columns, and `values.ts` converts it to JSON.
- * - `rehearsal.ts` is the dry run of an import, on such a copy.
- * - `migration.ts` converts the data of an older version, for an import.
- *
- * The command line owns the files, and SQL.
- */
-import { afterEventLoopTurn, getErrorMessageWithoutCode, rethrowFault } from '../../base/index.js';
+import { afterEventLoopTurn, getErrorMessageWithoutCode, rethrowFault } from '../../toolkit/base/index.js';
 import {
   type Call,
   DEFAULT_GROUP,
@@ -24,9 +9,8 @@ import {
   type MachineId,
   parseSchema,
   parseStateTypes,
-} from '../../protocol/index.js';
-import { decodeValue } from '../../rpc/index.js';
-import { describeState, listLetters } from '../../state-machine/features/erasure/index.js';
+} from '../../toolkit/protocol/index.js';
+import { decodeValue } from '../../toolkit/rpc/index.js';
 import {
   decodeState,
   findWriteObstacle,
@@ -36,9 +20,9 @@ import {
   readEntityData,
   type RegisteredMachine,
   type Replica,
-} from '../../state-machine/index.js';
-import type { NodeMachines } from '../machines.js';
-import { findTable } from '../relations.js';
+} from '../../toolkit/state-machine/index.js';
+import { findTable } from '../placement/index.js';
+import { type NodeCode } from '../replay/index.js';
 import { ClusterCopy, type CopyOptions } from './cluster-copy.js';
 import { Layout } from './layout.js';
 import {
@@ -101,7 +85,7 @@ interface Visited {
 type Steps = Generator<void, void>;
 
 /** Throws like `restoreBackup`, and the errors of `write`. */
-export async function dump(node: NodeMachines, options: DumpOptions): Promise<DumpResult> {
+export async function dump(node: NodeCode, options: DumpOptions): Promise<DumpResult> {
   return new Dumper(await ClusterCopy.open(node, options), options).run();
 }
 
@@ -171,7 +155,7 @@ class Dumper {
     }
     for (const { machine, waiting } of timers.all())
       for (const timer of waiting) this.#addTimer({ group }, { ...timer, machine });
-    for (const { id, message } of listLetters(replica)) {
+    for (const { id, message } of replica.messages.listLetters()) {
       const { key, timeMs: dueMs, timer } = message;
       const error = messages.state.deadLetters.get(id)?.error?.message;
       // A timer that is due may still wait in a mailbox.
@@ -386,7 +370,7 @@ export function listGrowingMaps({ hasKeys, initial, table }: RegisteredMachine):
 }
 
 function describeRun(replica: Replica, state: unknown): object {
-  const { fields, run } = describeState(replica, state);
+  const { fields, run } = replica.features.runs!.describe(state);
   const status = run?.status;
   const started = status && new Date(status.startedMs);
   const ended = status && 'endedMs' in status ? new Date(status.endedMs) : undefined;

@@ -1,6 +1,11 @@
 /** The columns of a table in a dump. A line of its file is a JSON object, with one *cell* for each column. */
-import { DecoraftError, getErrorMessageWithoutCode } from '../../base/index.js';
-import { findRowsSchema, findTableSchema, isPlainObject, type StateSchemas } from '../../protocol/index.js';
+import { DecoraftError, getErrorMessageWithoutCode } from '../../toolkit/base/index.js';
+import {
+  findRowsSchema,
+  findTableSchema,
+  isPlainObject,
+  type StateSchemas,
+} from '../../toolkit/protocol/index.js';
 import { DeclaredType, type JsonWriter, readJson, UNDECLARED } from './values.js';
 
 /** The columns that Decoraft adds. */

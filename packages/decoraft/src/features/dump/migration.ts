@@ -2,15 +2,15 @@
  * Converts the data of an older dump with the migrations of the user's releases. That happens on the operator's computer:
  * a node may prune a release once its own data is migrated, so the replicas could disagree.
  */
-import { DecoraftError } from '../../base/index.js';
+import { DecoraftError } from '../../toolkit/base/index.js';
 import {
   carryFields,
   type ImportedFields,
   type ImportedRows,
   type MachineDefinition,
   type StateTypes,
-} from '../../protocol/index.js';
-import { decodeValue, encodeValue } from '../../rpc/index.js';
+} from '../../toolkit/protocol/index.js';
+import { decodeValue, encodeValue } from '../../toolkit/rpc/index.js';
 import {
   decodeImportedData,
   encodeImportedData,
@@ -21,9 +21,9 @@ import {
   type RegisteredMachine,
   Replica,
   toActivatedOperations,
-} from '../../state-machine/index.js';
-import { localProject } from '../../project/index.js';
-import { findMachines, type NodeMachines } from '../machines.js';
+} from '../../toolkit/state-machine/index.js';
+import { localProject } from '../../toolkit/project/index.js';
+import { findMachines, type NodeCode } from '../replay/index.js';
 import { listGrowingMaps } from './dump.js';
 
 export interface MigrationOptions {
@@ -46,8 +46,11 @@ export class ImportMigration {
   readonly #target: RegisteredMachine;
 
   /** @throws DecoraftError `SchemaMismatch` if the program lacks a release; `NotFound` if it lacks the machine. */
-  constructor(node: NodeMachines, { definition, group, version }: MigrationOptions) {
-    const replica = new Replica({ encode: encodeValue, decode: decodeValue }, { project: localProject });
+  constructor(node: NodeCode, { definition, group, version }: MigrationOptions) {
+    const replica = new Replica(
+      { encode: encodeValue, decode: decodeValue },
+      { project: localProject, features: node.parts.features },
+    );
     for (const [name, each] of Object.entries(findMachines(node, group).machines))
       replica.register(name, each);
     const machine = replica.machines.find(definition.machine);

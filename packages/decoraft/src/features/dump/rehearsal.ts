@@ -1,4 +1,4 @@
-import { afterEventLoopTurn, DecoraftError, Secret } from '../../base/index.js';
+import { afterEventLoopTurn, DecoraftError, Secret } from '../../toolkit/base/index.js';
 import {
   BEGIN_IMPORT,
   IMPORT_DATA,
@@ -9,10 +9,10 @@ import {
   machineId,
   type Operation,
   type OperationId,
-} from '../../protocol/index.js';
-import { decodeValue, encodeValue } from '../../rpc/index.js';
-import type { Replica } from '../../state-machine/index.js';
-import type { Replay } from '../replay.js';
+} from '../../toolkit/protocol/index.js';
+import { decodeValue, encodeValue } from '../../toolkit/rpc/index.js';
+import type { Replica } from '../../toolkit/state-machine/index.js';
+import type { Replay } from '../replay/index.js';
 import { applyLocally, type ClusterCopy } from './cluster-copy.js';
 
 /** The arguments of `IMPORT_DATA`, for one group. */
@@ -74,8 +74,8 @@ export class ImportRehearsal implements ImportDestination {
     const holder = this.#parts
       .get(group)!
       .find(
-        ({ replica: { machines, split } }) =>
-          key === '' || split.holds(machines.translateId(machineId(machine)), key),
+        ({ replica: { features, machines } }) =>
+          key === '' || features.ownership.holds(machines.translateId(machineId(machine)), key),
       );
     return run(holder!.replica, IMPORT_DATA, [
       machine,

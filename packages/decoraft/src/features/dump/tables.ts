@@ -1,6 +1,6 @@
 /** The tables of a dump: their names, their columns, and the lines that wait to be written. */
-import { DecoraftError } from '../../base/index.js';
-import { DEFAULT_GROUP, type StateTypes } from '../../protocol/index.js';
+import { DecoraftError } from '../../toolkit/base/index.js';
+import { DEFAULT_GROUP, type StateTypes } from '../../toolkit/protocol/index.js';
 import { type Cells, COLUMN, type ColumnType, getColumnType, type Layout } from './layout.js';
 import { findTag, type JsonWriter } from './values.js';
 

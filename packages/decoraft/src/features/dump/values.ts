@@ -16,7 +16,7 @@ import {
   readSecret,
   Secret,
   SECRET_MASK,
-} from '../../base/index.js';
+} from '../../toolkit/base/index.js';
 import {
   type ConcreteSchema,
   fromText,
@@ -27,8 +27,8 @@ import {
   type NamedTypes,
   type Schema,
   toObjectSchema,
-} from '../../protocol/index.js';
-import { decodeState, encodeState } from '../../state-machine/index.js';
+} from '../../toolkit/protocol/index.js';
+import { decodeState, encodeState } from '../../toolkit/state-machine/index.js';
 
 /** A deeper value may have a cycle. */
 const MAX_DEPTH = 100;

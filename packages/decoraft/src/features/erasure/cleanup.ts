@@ -1,15 +1,22 @@
 /** Calls `beforeErasure()`. No outcome of that method stops an erasure. */
-import { ByteReader, ByteWriter, NO_BYTES, type Principal } from '../../../base/index.js';
-import { type EntityAddress, type MachineId, type MessageError, readMany } from '../../../protocol/index.js';
-import { hashString } from '../../../rows/index.js';
-import { callHook } from '../../replica/registry/operation.js';
-import type { CommandMethod } from '../../replica/execution/invocation.js';
-import { toErrorOutcome } from '../../replica/common/entry-result.js';
-import type { RegisteredMachine } from '../../replica/machines/registration.js';
-import type { PausableWork } from '../../replica/common/pausable.js';
-import type { Feature } from '../../replica/registry/seams.js';
-import type { Section, SectionData } from '../../replica/common/sections.js';
-import { type ErasableReplica, findStore } from './search.js';
+import { ByteReader, ByteWriter, NO_BYTES, type Principal } from '../../toolkit/base/index.js';
+import {
+  type EntityAddress,
+  type FailedCleanup,
+  type MachineId,
+  type MessageError,
+  readMany,
+} from '../../toolkit/protocol/index.js';
+import { hashString } from '../../toolkit/rows/index.js';
+import type { Replica } from '../../toolkit/state-machine/index.js';
+import { callHook } from '../../toolkit/state-machine/replica/registry/operation.js';
+import type { CommandMethod } from '../../toolkit/state-machine/replica/execution/invocation.js';
+import { toErrorOutcome } from '../../toolkit/state-machine/replica/common/entry-result.js';
+import type { RegisteredMachine } from '../../toolkit/state-machine/replica/machines/registration.js';
+import type { PausableWork } from '../../toolkit/state-machine/replica/common/pausable.js';
+import type { ReplicaFeature } from '../../toolkit/state-machine/replica/registry/seams.js';
+import type { Section, SectionData } from '../../toolkit/state-machine/replica/common/sections.js';
+import { findStore } from './search.js';
 
 /** Not the operator, whose rights would pass to runs with arguments that the erased user has chosen. */
 const ERASURE: Principal = { id: 'decoraft:erasure', roles: [] };
@@ -22,36 +29,26 @@ const SKIPPED: MessageError = {
 
 const EARLIER = "beforeErasure() has failed in an earlier attempt; the leader's log has the error";
 
-/** An entity that was erased although its `beforeErasure()` has failed, and so has sent no message. */
-export interface FailedCleanup {
-  readonly group: string;
-  readonly machine: string;
-  readonly key: string;
-  /** The code and the text of the error. */
-  readonly error: string;
-}
-
 export type CleanupFailures = readonly Omit<FailedCleanup, 'group'>[];
 
-export class Cleanups implements Feature {
+export class Cleanups implements ReplicaFeature {
   readonly section: Section = {
-    name: 'cleanups',
+    name: 'erasure.cleanups',
     save: () => this.#save(),
     decode: (data) => {
       const reader = data && new ByteReader(data.head);
       const codes = reader ? readMany(reader, () => [reader.text(), reader.text()] as const) : [];
       return () => (this.#errorCodes = new Map(codes));
     },
-    convertForRestore: (head) => head,
   };
-  readonly #replica: ErasableReplica;
+  readonly #replica: Replica;
   /**
    * The latest failures, by the hash of their entity, the oldest first. A slow cleanup makes the operator's client
    * repeat its request. The entity is gone by then, but the response must still report the failure.
    */
   #errorCodes = new Map<string, string>();
 
-  constructor(replica: ErasableReplica) {
+  constructor(replica: Replica) {
     this.#replica = replica;
   }
 
@@ -100,11 +97,7 @@ export class Cleanups implements Feature {
   }
 }
 
-function runHook(
-  replica: ErasableReplica,
-  machine: RegisteredMachine,
-  key: string,
-): MessageError | undefined {
+function runHook(replica: Replica, machine: RegisteredMachine, key: string): MessageError | undefined {
   const { codec, commands, dispatcher } = replica;
   const name = 'beforeErasure';
   const method: CommandMethod = {

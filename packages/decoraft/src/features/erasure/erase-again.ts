@@ -1,43 +1,27 @@
 /** Repeats erasures in a restored state, before it is written. So the new cluster never has their data. */
-import { DecoraftError, getAccountHolder, NO_BYTES } from '../base/index.js';
+import { DecoraftError, getAccountHolder, NO_BYTES } from '../../toolkit/base/index.js';
 import {
   DEFAULT_GROUP,
   type EntityAddress,
   type ErasureRecord,
   type ErasureTargets,
-  getRootGroup,
-} from '../protocol/index.js';
-import {
-  type CleanupFailures,
   type FailedCleanup,
-  findTraces,
-  getErasureFingerprint,
-  type Matcher,
-  scanEntities,
-} from '../state-machine/features/erasure/index.js';
-import type { Replica } from '../state-machine/index.js';
-import { getEnd } from './history.js';
-import { createLocalSupervisor } from './read-ahead.js';
-import type { Source } from './sources.js';
+  getRootGroup,
+} from '../../toolkit/protocol/index.js';
+import type { Replica } from '../../toolkit/state-machine/index.js';
+import { createLocalSupervisor, getEnd, type Repeater, type Source } from '../replay/index.js';
+import { Split } from '../split/index.js';
+import type { CleanupFailures } from './cleanup.js';
+import { Erasures } from './feature.js';
+import { getErasureFingerprint } from './memory.js';
+import { findTraces, type Matcher, scanEntities } from './search.js';
 
 /** A record is written before its entries, and by another clock. So a state may lack a slightly older erasure. */
 const MAX_LAG_MS = 600_000;
 const ROWS_PER_ROUND = 1_000;
 const SEED_BYTES = 16;
 
-/** The effect of erasures on a restore. */
-export interface RestoredErasures {
-  /** The entities and runs that the backup had, and that the restore has erased again. */
-  readonly entities: number;
-  /** The part of {@link entities} whose `beforeErasure()` has failed. */
-  readonly failedCleanups: readonly FailedCleanup[];
-  /** Erasures after this time, in milliseconds since 1970, are unknown: their data is back. */
-  readonly knownUntilMs: number;
-  /** Parts of split groups with data on its way between them. Repeat all erasures since the restored moment. */
-  readonly incompleteGroups: readonly string[];
-}
-
-export class ErasureRepeater {
+export class ErasureRepeater implements Repeater {
   readonly result = {
     entities: 0,
     failedCleanups: [] as FailedCleanup[],
@@ -78,7 +62,9 @@ export class ErasureRepeater {
   }
 
   async repeat(group: string, replica: Replica, records: readonly ErasureRecord[]): Promise<void> {
-    const { erasures, rows, split, tables } = replica;
+    const { rows, tables } = replica;
+    const erasures = replica.get(Erasures);
+    const split = replica.get(Split);
     // The user may have returned after an erasure that the state already includes.
     const { forgottenUntilMs } = erasures.memory;
     const recent = records.filter(({ timeMs }) => timeMs > forgottenUntilMs);
@@ -103,15 +89,15 @@ export class ErasureRepeater {
 }
 
 function erase(group: string, replica: Replica, targets: ErasureTargets): CleanupFailures {
-  const { appliedIndex: index, calls, commands, erasures, time } = replica;
+  const { appliedIndex: index, calls, commands, time } = replica;
   calls.supervisor = createLocalSupervisor(group);
   commands.begin(
     { index, term: 0, data: NO_BYTES },
     time,
     crypto.getRandomValues(new Uint8Array(SEED_BYTES)),
   );
-  const work = erasures.apply({
-    kind: 'erase',
+  const work = replica.get(Erasures).apply({
+    kind: 'erasure.erase',
     ...targets,
     timeMs: 0,
     fingerprints: [],

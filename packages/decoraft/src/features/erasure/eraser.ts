@@ -6,21 +6,23 @@
  * therefore repeats three steps until a search finds nothing: erase, wait for the queues between the parts,
  * and search again.
  */
-import { type Clock, DecoraftError } from '../../base/index.js';
+import { type Clock, DecoraftError, systemClock } from '../../toolkit/base/index.js';
+import type { ServiceTarget } from '../../toolkit/client/index.js';
 import {
   DEFAULT_GROUP,
   type EntityAddress,
-  getRootGroup,
-  MAX_ERASED_ENTITIES,
-} from '../../protocol/index.js';
-import {
-  type ExportOptions,
   type FailedCleanup,
-  type Finding,
-  getErasureFingerprint,
-} from '../../state-machine/features/erasure/index.js';
-import { checkErasedPrincipal, type ErasureSteps } from './erasure-service.js';
+  getRootGroup,
+  inGroup,
+  MAX_ERASED_ENTITIES,
+} from '../../toolkit/protocol/index.js';
+import { ERASURE_SERVICE } from './client.js';
+import { checkErasedPrincipal, type EraseRequest, type EraseResult, type Search } from './erasure.service.js';
+import type { ExportOptions } from './export.js';
+import { ErasureServiceClient } from './generated/erasure-service.client.js';
+import { getErasureFingerprint } from './memory.js';
 import type { DataLocation, DataReport, DataSubject, ErasureReport, ExportedData } from './report.js';
+import type { Finding } from './search.js';
 
 const MAX_ROUNDS = 5;
 const POLL_MS = 50;
@@ -32,18 +34,6 @@ const ALWAYS_UNKNOWN = [
   'Copies outside of the cluster: services that runs have called, the Files service, process logs and traces.',
   'Results of `decoraft backup create` and `decoraft dump`, repair plans, and the disks of nodes that are stopped or removed.',
 ];
-
-interface EraserOptions {
-  /** Sends a request to the leader of a group or part. */
-  readonly call: (part: string, request: object) => Promise<unknown>;
-  readonly clock: Clock;
-  /** The limit of each wait. */
-  readonly timeoutMs: number;
-  /** The group of an entity. A principal is searched in all groups. */
-  readonly group: string;
-}
-
-type Result<Step extends keyof ErasureSteps> = Awaited<ReturnType<ErasureSteps[Step]>>;
 
 /** The result of one search through a group and its parts. */
 interface Survey {
@@ -61,40 +51,71 @@ interface Survey {
   sharedTimers: number;
 }
 
+/** A `ClusterAdmin`. An entity is searched in its group, and a principal in all groups. */
+export interface ErasureTarget extends ServiceTarget {
+  readonly group: string;
+  /** The limit of each step. */
+  readonly timeoutMs: number;
+}
+
+/**
+ * Finds, exports or erases the data of one principal or entity. The caller must be an administrator or a backend.
+ *
+ * All methods reject with `NotFound` for an unknown machine, with `PermissionDenied`, and with `Unavailable` if a group
+ * has no leader.
+ */
 export class Eraser {
-  readonly #options: EraserOptions;
+  readonly #options: Pick<ErasureTarget, 'group' | 'timeoutMs'> & { readonly clock: Clock };
+  readonly #service: ErasureServiceClient;
   readonly #subject: DataSubject;
   readonly #principals: readonly string[];
   readonly #failedCleanups: FailedCleanup[] = [];
 
   /** @throws DecoraftError `InvalidArgument` */
-  constructor(subject: DataSubject, options: EraserOptions) {
+  constructor(admin: ErasureTarget, subject: DataSubject, clock: Clock = systemClock) {
     const names = Object.keys(Object(subject)).toSorted().join(', ');
     if (!['principal', 'includesCreated, principal', 'key, machine'].includes(names))
       throw new DecoraftError('InvalidArgument', `pass { principal } or { machine, key }, got { ${names} }`);
-    this.#options = options;
+    this.#options = { clock, group: admin.group, timeoutMs: admin.timeoutMs };
+    this.#service = new ErasureServiceClient(admin, ERASURE_SERVICE);
     this.#subject = subject;
     this.#principals = 'principal' in subject ? [subject.principal] : [];
     this.#principals.forEach(checkErasedPrincipal);
   }
 
+  /** Lists what {@link erase} would remove, and changes nothing. The search for a principal reads every entity once. */
   async find(): Promise<DataReport> {
     return this.#report(await this.#searchAll());
   }
 
-  async *export(options: ExportOptions): AsyncGenerator<ExportedData> {
+  /**
+   * Yields the entities, runs, rows and messages of {@link find}, each as it is when it is read. Each `Secret` appears
+   * as `[secret]`, unless you pass `revealsSecrets`. Throws `Moved` if a split overtakes it; start again then.
+   */
+  async *export({
+    revealsSecrets,
+  }: { readonly revealsSecrets?: boolean } = {}): AsyncGenerator<ExportedData> {
+    const options = { revealsSecrets: revealsSecrets === true };
     for (const { exportedLetters, findings, group } of await this.#searchAll()) {
       for (const finding of findings.values())
         if (finding.relation === 'owned') yield* this.#exportEntity(finding.part, finding, options);
       for (const [part, ids] of exportedLetters) {
         for (const id of ids) {
-          const json = await this.#call(part, 'exportLetter', { ...options, id });
+          const json = await this.#in(part).exportLetter({ ...options, id });
           if (json) yield { kind: 'message', group, data: JSON.parse(json) };
         }
       }
     }
   }
 
+  /**
+   * Erases an entity, a run with its children, or all that a principal owns. This cannot be undone: a restore from the
+   * continuous backup erases the data again. Runs end without their undos. Resolves when a further search has found
+   * nothing. Safe to repeat.
+   *
+   * @throws DecoraftError `Unavailable` if the erasure is incomplete, for example because the user still writes; errors
+   *   of the backup's store.
+   */
   async erase(): Promise<ErasureReport> {
     const surveys = await this.#searchAll();
     let nodeAgeMs = 0;
@@ -130,14 +151,14 @@ export class Eraser {
     return surveys;
   }
 
-  async #listGroups(): Promise<Result<'listGroups'>> {
-    return 'principal' in this.#subject ? this.#call(DEFAULT_GROUP, 'listGroups') : [];
+  async #listGroups(): ReturnType<ErasureServiceClient['listGroups']> {
+    return 'principal' in this.#subject ? this.#in(DEFAULT_GROUP).listGroups() : [];
   }
 
   /** Reads the children of a part after its visit, so that it includes those of a split during that visit. */
   async *#walk(part: string): AsyncGenerator<string> {
     yield part;
-    const description = await this.#call(part, 'describe');
+    const description = await this.#in(part).describe();
     for (const child of description.children) yield* this.#walk(child);
   }
 
@@ -154,7 +175,7 @@ export class Eraser {
     const survey: Survey = { group, targets, findings: new Map(), exportedLetters: new Map(), ...counts };
     const subject = this.#subject;
     if ('principal' in subject) {
-      for (const address of await this.#call(group, 'listOwnerAddresses', subject.principal))
+      for (const address of await this.#in(group).listOwnerAddresses(subject.principal))
         targets.set(toId(address), address);
       await this.#scan(survey, []);
     } else {
@@ -168,7 +189,7 @@ export class Eraser {
     const { findings, group, targets } = survey;
     let mayHaveChildren = false;
     for await (const part of this.#walk(group)) {
-      const { exists, isRun, machine } = await this.#call(part, 'findEntity', { name, key });
+      const { exists, isRun, machine } = await this.#in(part).findEntity(name, key);
       const address = { machine, key };
       targets.set(toId(address), address);
       if (exists) findings.set(toId(address), { ...address, name, part, relation: 'owned' });
@@ -186,7 +207,7 @@ export class Eraser {
 
   async #exists(group: string, { key, name }: Finding): Promise<boolean> {
     for await (const part of this.#walk(group))
-      if ((await this.#call(part, 'findEntity', { name, key })).exists) return true;
+      if ((await this.#in(part).findEntity(name, key)).exists) return true;
     return false;
   }
 
@@ -196,7 +217,7 @@ export class Eraser {
     for await (const part of this.#walk(group)) {
       let after: EntityAddress | undefined;
       do {
-        const page = await this.#call(part, 'scan', { ...search, after });
+        const page = await this.#in(part).scan({ ...search, after });
         for (const finding of page.findings) {
           findings.set(toId(finding), { ...finding, part });
           if (finding.relation === 'owned') targets.set(toId(finding), finding);
@@ -211,7 +232,7 @@ export class Eraser {
     const caused = new Set<number>();
     const exported = new Set<number>();
     for (const search of this.#listSearches(survey)) {
-      const traces = await this.#call(part, 'findTraces', search);
+      const traces = await this.#in(part).findTraces(search);
       for (const id of traces.letters) erased.add(id);
       for (const id of traces.causedLetters) caused.add(id);
       for (const id of traces.exportedLetters) exported.add(id);
@@ -226,20 +247,20 @@ export class Eraser {
     survey.exportedLetters.set(part, exported);
   }
 
-  #listSearches({ targets }: Survey): readonly Parameters<ErasureSteps['findTraces']>[0][] {
+  #listSearches({ targets }: Survey): readonly Search[] {
     const ofEntities = toBatches([...targets.values()]).map((entities) => ({ principals: [], entities }));
     return [...this.#principals.map((id) => ({ principals: [id], entities: [] })), ...ofEntities];
   }
 
   async *#exportEntity(part: string, finding: Finding, options: ExportOptions): AsyncGenerator<ExportedData> {
-    const entity = await this.#call(part, 'exportEntity', { ...finding, ...options });
+    const entity = await this.#in(part).exportEntity({ ...finding, ...options });
     if (!entity) return;
     const location = toLocation(getRootGroup(part), finding);
     yield { kind: 'entity', ...location, data: JSON.parse(entity.json) };
     for (const table of entity.tables) {
       let after: string | undefined;
       do {
-        const page = await this.#call(part, 'exportRows', { ...finding, ...options, table, after });
+        const page = await this.#in(part).exportRows({ ...finding, ...options }, table, after);
         for (const data of JSON.parse(page.json) as unknown[])
           yield { kind: 'row', ...location, table, data };
         after = page.next;
@@ -250,7 +271,7 @@ export class Eraser {
   // Erasing
 
   /** Adds the entities that later searches find to `first`. */
-  async #eraseGroup(first: Survey): Promise<Result<'erase'>> {
+  async #eraseGroup(first: Survey): Promise<EraseResult> {
     let survey = first;
     const cleaned = new Set<string>();
     for (let round = 1; round <= MAX_ROUNDS; round++) {
@@ -277,7 +298,7 @@ export class Eraser {
    * @param cleaned The entities of earlier rounds. A response to the message of a cleanup creates its entity
    *   again, so further cleanups would never end.
    */
-  async #eraseFound(survey: Survey, cleaned: ReadonlySet<string>): Promise<Result<'erase'>> {
+  async #eraseFound(survey: Survey, cleaned: ReadonlySet<string>): Promise<EraseResult> {
     const principals = this.#principals;
     const targets = [...survey.targets.values()];
     // An entity or run that is the subject comes last, and all children precede their parents. Otherwise an
@@ -299,14 +320,11 @@ export class Eraser {
   }
 
   /** Every part receives every target, because it may have messages or events of an entity in another. */
-  async #eraseInParts(
-    group: string,
-    request: Parameters<ErasureSteps['erase']>[0],
-  ): Promise<Result<'erase'>> {
-    const result = await this.#call(group, 'erase', request);
+  async #eraseInParts(group: string, request: EraseRequest): Promise<EraseResult> {
+    const result = await this.#in(group).erase(request);
     for await (const part of this.#walk(group)) {
       const { failedCleanups } =
-        part === group ? result : await this.#call(part, 'erase', { ...request, timeMs: result.timeMs });
+        part === group ? result : await this.#in(part).erase({ ...request, timeMs: result.timeMs });
       for (const failure of failedCleanups) this.#failedCleanups.push({ group, ...failure });
     }
     return result;
@@ -317,21 +335,17 @@ export class Eraser {
     const parts: string[] = [];
     for await (const part of this.#walk(survey.group)) {
       parts.push(part);
-      await this.#waitFor(
-        `the split of ${part}`,
-        async () => !(await this.#call(part, 'describe')).isSplitting,
-      );
+      await this.#waitFor(`the split of ${part}`, async () => !(await this.#in(part).describe()).isSplitting);
       for (const search of this.#listSearches(survey)) {
-        const isDeleted = async (): Promise<boolean> =>
-          !(await this.#call(part, 'findTraces', search)).isDeleting;
+        const isDeleted = async (): Promise<boolean> => !(await this.#in(part).findTraces(search)).isDeleting;
         await this.#waitFor(`the deletion of rows and sessions in ${part}`, isDeleted);
       }
     }
     // An item first travels towards the root, and then away from it.
     for (const part of [...parts.toReversed(), ...parts]) {
-      const { lastQueued } = await this.#call(part, 'describe');
+      const { lastQueued } = await this.#in(part).describe();
       const isDelivered = async (): Promise<boolean> =>
-        (await this.#call(part, 'describe')).firstQueued > lastQueued;
+        (await this.#in(part).describe()).firstQueued > lastQueued;
       await this.#waitFor(`the messages and events that ${part} sends to other parts`, isDelivered);
     }
   }
@@ -370,7 +384,7 @@ export class Eraser {
   async #listUnknown(surveys: readonly Survey[]): Promise<readonly string[]> {
     const lines: string[] = [];
     for (const { group, sharedTimers } of surveys) {
-      const { namedSubscriptions, otherHistories, singleMachines } = await this.#call(group, 'describe');
+      const { namedSubscriptions, otherHistories, singleMachines } = await this.#in(group).describe();
       if (singleMachines.length > 0)
         lines.push(`The single machines of group ${group}: ${singleMachines.join(', ')}.`);
       if (sharedTimers > 0)
@@ -391,12 +405,8 @@ export class Eraser {
     return [...lines, ...ALWAYS_UNKNOWN];
   }
 
-  #call<Step extends keyof ErasureSteps>(
-    part: string,
-    step: Step,
-    ...[argument]: Parameters<ErasureSteps[Step]>
-  ): Promise<Result<Step>> {
-    return this.#options.call(part, { step, argument }) as Promise<Result<Step>>;
+  #in(part: string): ErasureServiceClient {
+    return this.#service.with(inGroup(part));
   }
 }
 

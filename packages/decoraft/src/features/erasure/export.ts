@@ -1,15 +1,14 @@
 /** Reads the data that an erasure would remove, as JSON. Runs outside of the log. */
-import { isSecret, keyToBytes, maskEncodedSecrets, SECRET_MASK } from '../../../base/index.js';
-import { type EntityAddress, toJson, toRevealedJson } from '../../../protocol/index.js';
-import type { Letter } from '../../replica/messages/message.js';
-import { formatCommand } from '../../replica/messages/selection.js';
-import { decodeState } from '../../fields/decoder.js';
-import { encodeState } from '../../fields/encoder.js';
-import { copyGraph } from '../../fields/object-graph.js';
-import { decodeRecord } from '../../store/entities/record.js';
-import type { Encoded } from '../workflows/journal.js';
-import type { RunRecord } from '../workflows/run.js';
-import { type ErasableReplica, findStore, listLetters } from './search.js';
+import { isSecret, maskEncodedSecrets, SECRET_MASK } from '../../toolkit/base/index.js';
+import { type EntityAddress, toJson, toRevealedJson } from '../../toolkit/protocol/index.js';
+import type { Letter } from '../../toolkit/state-machine/replica/messages/message.js';
+import { formatCommand } from '../../toolkit/state-machine/replica/messages/selection.js';
+import { decodeState } from '../../toolkit/state-machine/fields/decoder.js';
+import { encodeState } from '../../toolkit/state-machine/fields/encoder.js';
+import { copyGraph } from '../../toolkit/state-machine/fields/object-graph.js';
+import type { Replica } from '../../toolkit/state-machine/index.js';
+import { decodeRecord } from '../../toolkit/state-machine/store/entities/record.js';
+import { findStore } from './search.js';
 
 const ROWS_PER_PAGE = 200;
 
@@ -32,7 +31,7 @@ const getFormatter = (revealsSecrets: boolean) => (revealsSecrets ? toRevealedJs
 
 /** Returns the fields as they are stored, without a migration; `undefined` if the entity does not exist. */
 export function exportEntity(
-  replica: ErasableReplica,
+  replica: Replica,
   { key, machine, revealsSecrets }: EntityAddress & ExportOptions,
 ): ExportedEntity | undefined {
   const { codec, features, machines } = replica;
@@ -48,8 +47,9 @@ export function exportEntity(
   }));
   const { tables } = store.machine;
   const format = getFormatter(revealsSecrets);
+  const describeState = (fields: unknown) => features.runs?.describe(fields) ?? { fields };
   try {
-    return { json: format({ ...describeState(replica, decodeState(state)), timers }), tables };
+    return { json: format({ ...describeState(decodeState(state)), timers }), tables };
   } catch {
     // JSON cannot express a cycle.
     return { json: format({ encodedFields: revealsSecrets ? state : maskState(state), timers }), tables };
@@ -64,26 +64,9 @@ function maskState(state: Uint8Array): Uint8Array {
   return encodeState(masked, 'an export');
 }
 
-/** Leaves out the seed of a run, from which its idempotency keys follow. */
-export function describeState({ codec }: ErasableReplica, state: unknown) {
-  const { $run: run, ...fields } = Object(state) as { readonly $run?: RunRecord };
-  if (!run) return { fields: state };
-  const decode = (value: Encoded | undefined): unknown => value && codec.decode(keyToBytes(value));
-  const steps = run.journal?.steps.map(({ args, call, name, outcome }) => ({
-    name,
-    args: decode(call?.args ?? args),
-    outcome: decode(outcome?.data),
-  }));
-  const signals = run.queues.map(({ name, signals: kept }) => ({
-    name,
-    values: kept.map(({ value }) => decode(value)),
-  }));
-  return { fields, run: { args: run.journal?.args, status: run.journal?.status, steps, signals } };
-}
-
 /** Needs no instance of the entity, which may fail to wake. Throws if the migration of a row does. */
 export function exportRows(
-  replica: ErasableReplica,
+  replica: Replica,
   { key, machine, revealsSecrets }: EntityAddress & ExportOptions,
   table: string,
   after: string | undefined,
@@ -101,11 +84,12 @@ export function exportRows(
 
 /** Returns `undefined` if the letter has run in the meantime. */
 export function exportLetter(
-  replica: ErasableReplica,
+  replica: Replica,
   { id, revealsSecrets }: ExportOptions & { readonly id: number },
 ): string | undefined {
   const letter: Letter | undefined =
-    replica.messages.state.deadLetters.get(id) ?? listLetters(replica).find((other) => other.id === id);
+    replica.messages.state.deadLetters.get(id) ??
+    replica.messages.listLetters().find((other) => other.id === id);
   if (!letter) return undefined;
   const { args, key, sender, timeMs } = letter.message;
   const values = (replica.codec.decode(args) as unknown[]).slice(key === undefined ? 0 : 1);

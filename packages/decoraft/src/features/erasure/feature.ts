@@ -7,46 +7,56 @@ import {
   isReserved,
   NO_BYTES,
   toSharedAccount,
-} from '../../../base/index.js';
+} from '../../toolkit/base/index.js';
 import {
   type EntityAddress,
-  type EraseProposal,
-  hasEnded,
-  isWorkflow,
+  type ErasureRecord,
+  type ErasureTargets,
   KEYS_MACHINE,
   type MessageError,
-  operationId,
   type Outcome,
   readMany,
-  RESUME,
-} from '../../../protocol/index.js';
-import { hashString } from '../../../rows/index.js';
-import type { Timer } from '../../replica/timers/timers.js';
-import type { PausableWork } from '../../replica/common/pausable.js';
-import type { EntryHandlers, Feature } from '../../replica/registry/seams.js';
-import { countReplyBytes } from '../../replica/sessions/sessions.js';
-import type { Section, SectionData } from '../../replica/common/sections.js';
-import { findDeclaredOwner } from '../../replica/timers/attribution.js';
-import { removeWriters } from '../../store/entities/meter.js';
-import { decodeRecord, encodeRecord } from '../../store/entities/record.js';
-import { MAX_TRIVIAL_RESULT_BYTES } from '../keys/idempotency-keys.js';
-import type { Journal } from '../workflows/journal.js';
+} from '../../toolkit/protocol/index.js';
+import { hashString } from '../../toolkit/rows/index.js';
+import type { Timer } from '../../toolkit/state-machine/replica/timers/timers.js';
+import type { PausableWork } from '../../toolkit/state-machine/replica/common/pausable.js';
+import type {
+  EntryHandlers,
+  ErasedData,
+  ReplicaFeature,
+  StoredRun,
+} from '../../toolkit/state-machine/replica/registry/seams.js';
+import { countReplyBytes } from '../../toolkit/state-machine/replica/sessions/sessions.js';
+import type { Section, SectionData } from '../../toolkit/state-machine/replica/common/sections.js';
+import { findDeclaredOwner } from '../../toolkit/state-machine/replica/timers/attribution.js';
+import { removeWriters } from '../../toolkit/state-machine/store/entities/meter.js';
+import { decodeRecord, encodeRecord } from '../../toolkit/state-machine/store/entities/record.js';
+import { MAX_TRIVIAL_RESULT_BYTES } from '../../toolkit/state-machine/features/keys/idempotency-keys.js';
+import type { Replica } from '../../toolkit/state-machine/index.js';
 import { type CleanupFailures, Cleanups } from './cleanup.js';
-import { ErasureMemory } from './memory.js';
+import { ErasureMemory, getErasureFingerprint } from './memory.js';
 import {
   createLetterFilters,
   createMatcher,
-  type ErasableReplica,
   findEvents,
   findStore,
-  getParentAddress,
   type Matcher,
   matchesAddress,
   matchesOwner,
-  readJournal,
 } from './search.js';
-import { removeSenders } from './senders.js';
-import type { Semantics } from '../../semantics/versions.js';
+import type { Semantics } from '../../toolkit/state-machine/semantics/versions.js';
+import { NamedSubscriptions } from '../export/index.js';
+
+/** Proposed by the leader of each part of a group. Safe to repeat. */
+export interface EraseProposal extends ErasureTargets, ErasureRecord {
+  readonly kind: 'erasure.erase';
+  /** Whether the parents of erased runs stay, so that their steps must fail. */
+  readonly keepsParents: boolean;
+  /** Set if an earlier entry has called `beforeErasure()` for these keys. */
+  readonly skipsCleanup?: boolean;
+  /** After this time, sessions forget the replies that they hold now. */
+  readonly replyGraceMs: number;
+}
 
 const ERASED: MessageError = { code: 'NotFound', message: 'the data of this step was erased' };
 
@@ -67,26 +77,48 @@ interface ReplySweep {
   index: number;
 }
 
-export class Erasures implements Feature {
-  readonly entries: EntryHandlers = { erase: (erasure) => this.#applyEntry(erasure) };
+export class Erasures implements ReplicaFeature, ErasedData {
+  static readonly feature = 'erasure';
+
+  readonly entries: EntryHandlers<EraseProposal> = {
+    'erasure.erase': (erasure) => this.#applyEntry(erasure),
+  };
   readonly section: Section = {
-    name: 'erasures',
+    name: 'erasure.memory',
     save: () => this.#save(),
     decode: (data) => this.#decode(data),
-    convertForRestore: (head) => head,
   };
   readonly cleanups: Cleanups;
+  readonly parts: readonly ReplicaFeature[];
+  readonly erased: ErasedData = this;
   memory = new ErasureMemory();
-  /** Set by a replay. Called after an entity was erased, and must not throw. */
-  onErased: ((address: EntityAddress) => void) | undefined;
-  /** Set by a node. Called after each erasure, and must not throw. */
-  onApplied: (() => void) | undefined;
-  readonly #replica: ErasableReplica;
+  readonly #replica: Replica;
   #sweeps: ReplySweep[] = [];
 
-  constructor(replica: ErasableReplica) {
+  constructor(replica: Replica) {
     this.#replica = replica;
     this.cleanups = new Cleanups(replica);
+    this.parts = [this.cleanups];
+  }
+
+  get forgottenUntilMs(): number {
+    return this.memory.forgottenUntilMs;
+  }
+
+  get records(): readonly ErasureRecord[] {
+    return this.memory.records;
+  }
+
+  getTimeMs(target: EntityAddress | string): number {
+    return this.memory.isEmpty ? 0 : this.memory.getTimeMs(getErasureFingerprint(target));
+  }
+
+  encode(): Iterable<Uint8Array> {
+    return this.memory.encode();
+  }
+
+  inherit(chunks: Iterable<Uint8Array>): void {
+    this.memory = ErasureMemory.decode(chunks);
   }
 
   get #rules(): Semantics['erasures'] {
@@ -112,17 +144,19 @@ export class Erasures implements Feature {
 
   /** Only an entry may call this, or a restore that prepares the first state of a new cluster. */
   *apply(erasure: EraseProposal): PausableWork<CleanupFailures> {
-    const { keys, machines, meters, named, quotas, sessions } = this.#replica;
+    const { keys, machines, meters, quotas, sessions } = this.#replica;
+    const named = this.#replica.find(NamedSubscriptions);
     const matcher = createMatcher(erasure);
     const failures = erasure.skipsCleanup ? [] : yield* this.cleanups.run(erasure.entities);
     // A child that has not inherited its owner has declared it, so its parent belongs to another.
-    const keepsParent = ({ principal }: Journal): boolean =>
+    const keepsParent = ({ principal }: StoredRun): boolean =>
       erasure.keepsParents || (erasure.principals.length > 0 && !matchesOwner(matcher, principal));
     for (const address of erasure.entities) this.#eraseEntity(address, keepsParent);
     for (const address of erasure.shared) this.#leaveEntity(address, matcher);
     this.#eraseLetters(matcher);
     this.#replica.messages.ranges.forgetDeletedKeys();
-    for (const topic of named.all) named.removeEvents(topic, findEvents(this.#replica, matcher, topic));
+    for (const topic of named?.all ?? [])
+      named!.removeEvents(topic, findEvents(this.#replica, matcher, topic));
     const results = keys.state.findResults(erasure.entities);
     if (machines.activations.of(KEYS_MACHINE)) keys.change((own) => own.erase(erasure.principals, results));
     const accounts = [...erasure.principals, ...erasure.principals.map(toSharedAccount)];
@@ -136,13 +170,8 @@ export class Erasures implements Feature {
     this.#replica.features.ownership.backlogs?.review();
     this.memory.add(erasure, this.#rules.maxFingerprints);
     this.#scheduleSweep(erasure.replyGraceMs);
-    this.onApplied?.();
+    this.#replica.options.onErased?.();
     return failures;
-  }
-
-  /** Takes over the memory of the group from which this one was split. */
-  inherit(chunks: Iterable<Uint8Array>): void {
-    this.memory = ErasureMemory.decode(chunks);
   }
 
   get nextDueMs(): number {
@@ -170,15 +199,15 @@ export class Erasures implements Feature {
     else this.#sweeps.push({ dueMs, index });
   }
 
-  #eraseEntity(address: EntityAddress, keepsParent: (child: Journal) => boolean): void {
+  #eraseEntity(address: EntityAddress, keepsParent: (child: StoredRun) => boolean): void {
     const { effects, features, live, options, subscriptions, tables } = this.#replica;
     const { key, machine } = address;
     const store = findStore(this.#replica, machine);
     if (!store || !features.ownership.holds(machine, key)) return;
     const record = store.readRecord(key);
     if (record) {
-      const journal = readJournal(store, decodeRecord(record).state);
-      if (journal && keepsParent(journal)) this.#failParentStep(machine, journal);
+      const run = features.runs?.read(store.machine, decodeRecord(record).state);
+      if (run && keepsParent(run)) run.failParent(ERASED);
       options.beforeChange?.(machine, key);
       features.ownership.noteChange(machine, key);
       store.replace(key, undefined);
@@ -191,22 +220,8 @@ export class Erasures implements Feature {
       .toSorted((left, right) => left.id - right.id);
     const error = new DecoraftError('NotFound', 'the entity was erased, with its unread events');
     effects.addNotices(subscriptions.end(subscribers, error));
-    this.onErased?.(address);
+    options.onErased?.(address);
     options.onIntervention?.(address, 'erased it');
-  }
-
-  #failParentStep(machine: EntityAddress['machine'], journal: Journal): void {
-    const { codec, messages } = this.#replica;
-    const { parent, principal, status } = journal;
-    const receiver = getParentAddress(this.#replica, journal);
-    if (!parent || !receiver || hasEnded(status)) return;
-    const ticket = { uuid: parent.uuid, step: parent.step };
-    const args = codec.encode([parent.id, ticket, 'error', new Uint8Array(codec.encode(ERASED))]);
-    const operation = operationId(RESUME);
-    messages.send([{ ...receiver, operation, args, principal, reply: undefined }], {
-      machine,
-      key: undefined,
-    });
   }
 
   /** Removes the IDs of the principals from the accounts and signals of an entity that stays. */
@@ -221,7 +236,7 @@ export class Erasures implements Feature {
     if (!header.meter && timers.every((timer, at) => timer === header.timers[at])) return;
     const meter = header.meter && removeWriters(header.meter, hasPrincipal);
     features.ownership.noteChange(machine, key);
-    const rest = isWorkflow(store.machine.table) ? removeSenders(state, hasPrincipal) : state;
+    const rest = features.runs?.removeSenders(store.machine, state, hasPrincipal) ?? state;
     store.replace(key, encodeRecord({ header: { ...header, meter, timers }, state: rest }));
     // Live queries watch the instance that has just left the cache.
     live.find(machine)?.invalidateEntity(key);

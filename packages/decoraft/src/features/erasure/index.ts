@@ -11,14 +11,19 @@
  * 3. `feature.ts` applies an entry, after `cleanup.ts` has called the entities. `memory.ts` remembers the entry by
  *    hashes, for imports, repairs and restores.
  *
- * `server/erasure/` leads through all groups and parts. `replay/erase-again.ts` repeats erasures in a restore.
+ * `eraser.ts` leads through all groups and parts, and calls `erasure.service.ts` for each. `erase-again.ts` repeats
+ * erasures in a restore.
  *
  * Not erased: the fields, rows and timers of single machines and of shared entities, and the messages to them. Only
  * their own code can change those without breaking them for other users.
+ *
+ * Builds on `backup`, `export`, `placement`, `replay` and `split`.
  */
-export type { CleanupFailures, FailedCleanup } from './cleanup.js';
+export { erasure } from './attach.js';
+export type { CleanupFailures } from './cleanup.js';
+export { ErasureRepeater, hasErasures } from './erase-again.js';
+export { Eraser } from './eraser.js';
 export {
-  describeState,
   exportEntity,
   type ExportedEntity,
   exportLetter,
@@ -26,14 +31,14 @@ export {
   exportRows,
   type RowPage,
 } from './export.js';
+export { type EraseProposal, Erasures } from './feature.js';
 export { getErasureFingerprint } from './memory.js';
+export type { DataLocation, DataReport, DataSubject, ErasureReport, ExportedData } from './report.js';
 export {
   createMatcher,
   type Finding,
   findTraces,
-  listLetters,
   listOwnerAddresses,
-  listPrincipals,
   type Matcher,
   scanEntities,
   type ScanPage,

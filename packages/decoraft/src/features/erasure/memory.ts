@@ -1,6 +1,6 @@
-import { ByteReader, ByteWriter } from '../../../base/index.js';
-import type { EntityAddress, ErasureRecord } from '../../../protocol/index.js';
-import { hashUtf8 } from '../../../rows/index.js';
+import { ByteReader, ByteWriter } from '../../toolkit/base/index.js';
+import type { EntityAddress, ErasureRecord } from '../../toolkit/protocol/index.js';
+import { hashUtf8 } from '../../toolkit/rows/index.js';
 
 const FINGERPRINTS_PER_CHUNK = 700;
 
@@ -44,11 +44,6 @@ export class ErasureMemory {
   /** Returns `ErasureRecord.timeMs`, or 0 if no such erasure is known. */
   getTimeMs(fingerprint: string): number {
     return this.#times.get(fingerprint) ?? 0;
-  }
-
-  /** Only reliable if `sinceMs` is after {@link forgottenUntilMs}. */
-  isErasedSince(target: EntityAddress | string, sinceMs: number): boolean {
-    return !this.isEmpty && this.getTimeMs(getErasureFingerprint(target)) >= sinceMs;
   }
 
   add({ fingerprints, timeMs }: ErasureRecord, maxFingerprints: number): void {

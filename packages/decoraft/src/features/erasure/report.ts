@@ -1,4 +1,4 @@
-import type { FailedCleanup } from '../../state-machine/features/erasure/index.js';
+import type { FailedCleanup } from '../../toolkit/protocol/index.js';
 
 /** Selects the data to find, export or erase: all that a principal owns, or one entity or run. */
 export type DataSubject =

@@ -1,45 +1,30 @@
 /** Finds the data of principals and entities. Changes nothing, and runs no code of the user. */
-import { getAccountHolder, type LoggedPrincipal } from '../../../base/index.js';
+import { getAccountHolder, type LoggedPrincipal } from '../../toolkit/base/index.js';
 import {
   checkEntityKey,
   type EntityAddress,
   type ErasureTargets,
   isWorkflow,
   type MachineId,
-} from '../../../protocol/index.js';
-import { findDeclaredOwner } from '../../replica/timers/attribution.js';
-import { parseEventParameters } from '../../replica/events/event-keys.js';
-import type { PublishedEvent } from '../../replica/events/topic.js';
-import { getFirstName } from '../../replica/machines/machine-versions.js';
-import type { Address, Message } from '../../replica/common/delivery.js';
-import type { Letter } from '../../replica/messages/message.js';
-import { formatCommand } from '../../replica/messages/selection.js';
-import type { ReplicaCore } from '../../replica/replica-core.js';
-import { GARBAGE, toOwner } from '../../store/keys.js';
-import { decodeState } from '../../fields/decoder.js';
-import { getAccess } from '../access/declaration.js';
-import type { EntityStore } from '../../store/entities/entity-store.js';
-import type { EntityStores } from '../../store/entities/entity-stores.js';
-import { listWriters } from '../../store/entities/meter.js';
-import { decodeRecord, type EntityRecord } from '../../store/entities/record.js';
-import type { KeyedCommands } from '../keys/keyed-commands.js';
-import type { NamedSubscriptions } from '../named/named-subscriptions.js';
-import type { NamedTopic } from '../named/named-topic.js';
-import type { MachineMeters } from '../space/machine-meters.js';
-import type { Journal } from '../workflows/journal.js';
-import type { RunRecord } from '../workflows/run.js';
-import { listSenders } from './senders.js';
+} from '../../toolkit/protocol/index.js';
+import { findDeclaredOwner } from '../../toolkit/state-machine/replica/timers/attribution.js';
+import { parseEventParameters } from '../../toolkit/state-machine/replica/events/event-keys.js';
+import type { PublishedEvent } from '../../toolkit/state-machine/replica/events/topic.js';
+import { getFirstName } from '../../toolkit/state-machine/replica/machines/machine-versions.js';
+import type { Address, Message } from '../../toolkit/state-machine/replica/common/delivery.js';
+import type { Letter } from '../../toolkit/state-machine/replica/messages/message.js';
+import { formatCommand } from '../../toolkit/state-machine/replica/messages/selection.js';
+import { GARBAGE, toOwner } from '../../toolkit/state-machine/store/keys.js';
+import { getAccess } from '../../toolkit/state-machine/features/access/declaration.js';
+import type { Replica } from '../../toolkit/state-machine/index.js';
+import type { EntityStore } from '../../toolkit/state-machine/store/entities/entity-store.js';
+import { listHeaderPrincipals, listIds } from '../../toolkit/state-machine/store/entities/principals.js';
+import type { EntityRecord } from '../../toolkit/state-machine/store/entities/record.js';
+import { NamedSubscriptions, type NamedTopic } from '../export/index.js';
 
 /** A page of a scan delays the commands of its node by a few milliseconds. */
 const KEYS_PER_PAGE = 500;
 const BYTES_PER_PAGE = 2 ** 20;
-
-export interface ErasableReplica extends ReplicaCore {
-  readonly entities: EntityStores;
-  readonly keys: KeyedCommands;
-  readonly meters: MachineMeters;
-  readonly named: NamedSubscriptions;
-}
 
 /** Tests instead of lists, because a restore only has the hashes of its targets. */
 export interface Matcher {
@@ -91,16 +76,16 @@ export function createMatcher({ entities, principals }: Omit<ErasureTargets, 'sh
 }
 
 /** Leaves out the machines that are not activated, because only some replicas may have those. */
-export function findStore(replica: ErasableReplica, machine: MachineId): EntityStore | undefined {
+export function findStore(replica: Replica, machine: MachineId): EntityStore | undefined {
   return replica.machines.activations.of(machine) && replica.entities.stores.get(machine);
 }
 
-function listStores(replica: ErasableReplica): readonly EntityStore[] {
+function listStores(replica: Replica): readonly EntityStore[] {
   return [...replica.entities.stores.keys()].flatMap((machine) => findStore(replica, machine) ?? []);
 }
 
 /** Returns the entities that belong to a principal by their key. Destroyed ones may have left traces. */
-export function listOwnerAddresses(replica: ErasableReplica, principal: string): readonly EntityAddress[] {
+export function listOwnerAddresses(replica: Replica, principal: string): readonly EntityAddress[] {
   try {
     checkEntityKey('', principal);
   } catch {
@@ -112,7 +97,7 @@ export function listOwnerAddresses(replica: ErasableReplica, principal: string):
 
 /** Visits the next entities, in the order of their machines and keys. Also finds the children of matching runs. */
 export function scanEntities(
-  replica: ErasableReplica,
+  replica: Replica,
   matcher: Matcher,
   after: EntityAddress | undefined,
   isRunsOnly = false,
@@ -142,22 +127,20 @@ interface StoredEntity extends EntityRecord {
 }
 
 function findRelation(
-  replica: ErasableReplica,
+  replica: Replica,
   matcher: Matcher,
   entity: StoredEntity,
 ): Finding['relation'] | undefined {
   const { header, key, state, store } = entity;
   const { hasEntity, hasPrincipal } = matcher;
   if (hasEntity({ machine: store.machine.id, key })) return 'owned';
-  const run = readRun(store, state);
-  const journal = run?.journal;
-  const parent = journal && getParentAddress(replica, journal);
-  const isChild = parent !== undefined && hasEntity(parent);
+  const run = replica.features.runs?.read(store.machine, state);
+  const isChild = run?.parent !== undefined && hasEntity(run.parent);
   const declared = findDeclaredOwner(store.machine.instance, key, header.owner);
   if (isChild && declared === undefined) return 'owned';
-  const owner = declared ?? (journal ? journal.principal?.owner : findSoleAuthor(entity, matcher));
+  const owner = declared ?? (run?.hasStarted ? run.principal?.owner : findSoleAuthor(entity, matcher));
   if (owner && hasPrincipal(owner)) return 'owned';
-  const ids = [key, ...listHeaderPrincipals(entity), ...listIds(journal?.principal), ...listSenders(run)];
+  const ids = [key, ...listHeaderPrincipals(entity), ...listIds(run?.principal), ...(run?.senders ?? [])];
   // Tests every ID, because the matcher of a restore learns its principals here.
   const matches = ids.filter(hasPrincipal);
   return isChild || matches.length > 0 ? 'shared' : undefined;
@@ -174,43 +157,6 @@ function findSoleAuthor(
   return takesAnyKey || key === meter.creator ? meter.creator : undefined;
 }
 
-function listIds(principal: LoggedPrincipal | undefined): readonly string[] {
-  return [principal?.id, principal?.actor, principal?.owner].filter((id) => id !== undefined);
-}
-
-function listHeaderPrincipals({
-  header: { endedSessions, meter, owner, timers },
-}: EntityRecord): readonly string[] {
-  const callers = [...timers, ...endedSessions].flatMap(({ principal }) => listIds(principal));
-  return [...(owner ? [owner] : []), ...(meter ? listWriters(meter) : []), ...callers];
-}
-
-/** Returns the IDs of the principals that the record of an entity names outside of its fields. */
-export function listPrincipals(record: Uint8Array): readonly string[] {
-  return listHeaderPrincipals(decodeRecord(record));
-}
-
-/** Returns `undefined` unless the state is that of a run which has started. */
-export function readJournal(store: EntityStore, state: Uint8Array): Journal | undefined {
-  return readRun(store, state)?.journal;
-}
-
-function readRun(store: EntityStore, state: Uint8Array): RunRecord | undefined {
-  if (!isWorkflow(store.machine.table)) return undefined;
-  return (decodeState(state) as { readonly $run?: RunRecord }).$run;
-}
-
-export function getParentAddress({ machines }: ReplicaCore, { parent }: Journal): EntityAddress | undefined {
-  if (!parent) return undefined;
-  const { activations } = machines;
-  // The workflow may have been renamed since.
-  const found = activations.all.find(
-    ({ machine, name }) =>
-      name === parent.machine || activations.of(machine)?.names?.includes(parent.machine),
-  );
-  return found && { machine: found.machine, key: parent.id };
-}
-
 export function matchesAddress({ hasEntity }: Matcher, { key, machine }: Address): boolean {
   return key !== undefined && hasEntity({ machine, key });
 }
@@ -221,7 +167,7 @@ export function matchesOwner({ hasPrincipal }: Matcher, principal: LoggedPrincip
 
 /** Returns a test for each list of letters in {@link Traces}. */
 export function createLetterFilters(
-  replica: ErasableReplica,
+  replica: Replica,
   matcher: Matcher,
 ): Record<'isCaused' | 'isErased' | 'isExported', (letter: Letter) => boolean> {
   const senders = listStores(replica).map(({ machine: { id } }) => ({
@@ -254,7 +200,7 @@ export function createLetterFilters(
 }
 
 /** Whether a message would create a run that the erasure covers. */
-function startsOwnRun(replica: ErasableReplica, matcher: Matcher, message: Message): boolean {
+function startsOwnRun(replica: Replica, matcher: Matcher, message: Message): boolean {
   const { machine, principal, reply } = message;
   const isOwn = matchesOwner(matcher, principal) || (reply !== undefined && matchesAddress(matcher, reply));
   const receiver = isOwn ? findStore(replica, machine)?.machine : undefined;
@@ -262,38 +208,28 @@ function startsOwnRun(replica: ErasableReplica, matcher: Matcher, message: Messa
   return formatCommand(replica, message).endsWith('.start');
 }
 
-export function listLetters({ messages }: ReplicaCore): readonly Letter[] {
-  const { deadLetters, mailboxes } = messages.state;
-  const all = mailboxes.listAll();
-  return [...all.flatMap(({ letters }) => letters.toArray()), ...deadLetters.values()];
-}
-
 /** Returns the unread events of the matching entities. */
-export function findEvents(
-  replica: ErasableReplica,
-  matcher: Matcher,
-  topic: NamedTopic,
-): readonly PublishedEvent[] {
+export function findEvents(replica: Replica, matcher: Matcher, topic: NamedTopic): readonly PublishedEvent[] {
   if (!findStore(replica, topic.machine)) return [];
   return topic.from(0).filter((event) => {
-    const [key] = parseEventParameters(replica.named.getEventKey(topic, event));
+    const [key] = parseEventParameters(replica.get(NamedSubscriptions).getEventKey(topic, event));
     return matcher.hasEntity({ machine: topic.machine, key: String(key) });
   });
 }
 
 /** @param entities The entities whose rows and results are checked. */
 export function findTraces(
-  replica: ErasableReplica,
+  replica: Replica,
   matcher: Matcher,
   entities: readonly EntityAddress[] = [],
 ): Traces {
-  const { keys, named, sessions, tables, timers } = replica;
+  const { keys, sessions, tables, timers } = replica;
   const isCaused = ({ principal }: Partial<Pick<Message, 'principal'>>): boolean =>
     listIds(principal).some(matcher.hasPrincipal);
   const hasGarbage = ({ key, machine }: EntityAddress): boolean =>
     tables.listUsed().some(({ id, rows }) => id === machine && rows.get(GARBAGE + toOwner(key)));
   const ownSessions = [...sessions.all()].filter(isCaused);
-  const letters = listLetters(replica);
+  const letters = replica.messages.listLetters();
   const filters = createLetterFilters(replica, matcher);
   const select = (test: (letter: Letter) => boolean): readonly number[] =>
     letters.filter(test).map(({ id }) => id);
@@ -303,7 +239,9 @@ export function findTraces(
     exportedLetters: select(filters.isExported),
     sessions: ownSessions.length,
     idempotencyKeys: keys.state.countKeys(matcher.hasPrincipal) + keys.state.findResults(entities).length,
-    events: named.all.flatMap((topic) => findEvents(replica, matcher, topic)).length,
+    events:
+      replica.find(NamedSubscriptions)?.all.flatMap((topic) => findEvents(replica, matcher, topic)).length ??
+      0,
     sharedTimers: timers.all().flatMap(({ waiting }) => waiting.filter(isCaused)).length,
     isDeleting: entities.some(hasGarbage) || ownSessions.some(({ id }) => !sessions.get(id)),
   };

@@ -1,4 +1,4 @@
-import { type CheckAccess, DecoraftError, type Principal } from '../../../base/index.js';
+import { type CheckAccess, DecoraftError, type Principal } from '../../toolkit/base/index.js';
 import {
   type Call,
   checkNamedSelection,
@@ -14,15 +14,19 @@ import {
   splitNamedArguments,
   SUBSCRIPTIONS_MACHINE,
   type WhenFull,
-} from '../../../protocol/index.js';
-import { cmd, sub } from '../../api/decorators.js';
-import { event } from '../../api/event.js';
-import { StateMachine } from '../../api/machine.js';
-import { decodeCall } from '../../replica/machines/decode-call.js';
-import type { BoundOperation } from '../../replica/registry/operation.js';
-import type { ReplicaCore } from '../../replica/replica-core.js';
-import type { CheckContext, FirstUse, SystemCalls } from '../../replica/registry/seams.js';
-import { defineOperations } from '../../replica/machines/definition.js';
+} from '../../toolkit/protocol/index.js';
+import { cmd, sub } from '../../toolkit/state-machine/api/decorators.js';
+import { event } from '../../toolkit/state-machine/api/event.js';
+import { StateMachine } from '../../toolkit/state-machine/api/machine.js';
+import { decodeCall } from '../../toolkit/state-machine/replica/machines/decode-call.js';
+import type { BoundOperation } from '../../toolkit/state-machine/replica/registry/operation.js';
+import type { ReplicaCore } from '../../toolkit/state-machine/replica/replica-core.js';
+import type {
+  CheckContext,
+  FirstUse,
+  SystemCalls,
+} from '../../toolkit/state-machine/replica/registry/seams.js';
+import { defineOperations } from '../../toolkit/state-machine/replica/machines/definition.js';
 
 /** Declares the operations and their roles. Has no state. */
 export class SubscriptionsMachine extends StateMachine {

@@ -2,18 +2,18 @@
  * Named subscriptions in snapshots. The head lists them. Their unacknowledged events may be many, so they are
  * streamed: a chunk is the name of a subscription and some of its events.
  */
-import { ByteReader, ByteWriter } from '../../../base/index.js';
+import { ByteReader, ByteWriter } from '../../toolkit/base/index.js';
 import {
   BEFORE_ALL_EVENTS,
   type OperationId,
   readMany,
   type SessionId,
   type SubscriptionId,
-} from '../../../protocol/index.js';
-import type { EventSnapshot } from '../../replica/events/topic.js';
-import { assertUncorrupted, type Section } from '../../replica/common/sections.js';
-import { readAscending, writeList } from '../../replica/snapshot/replica-snapshot.js';
-import { PIECE_BYTES } from '../../fields/state-source.js';
+} from '../../toolkit/protocol/index.js';
+import type { EventSnapshot } from '../../toolkit/state-machine/replica/events/topic.js';
+import { assertUncorrupted, type Section } from '../../toolkit/state-machine/replica/common/sections.js';
+import { readAscending, writeList } from '../../toolkit/state-machine/replica/snapshot/replica-snapshot.js';
+import { PIECE_BYTES } from '../../toolkit/state-machine/fields/state-source.js';
 import { NamedTopic } from './named-topic.js';
 
 /** @param replace Installs the topics of a snapshot. */
@@ -22,7 +22,7 @@ export function createNamedSection(
   replace: (topics: readonly NamedTopic[]) => void,
 ): Section {
   return {
-    name: 'named subscriptions',
+    name: 'export.subscriptions',
     save() {
       const topics = getTopics();
       if (topics.length === 0) return undefined;

@@ -6,7 +6,7 @@ import {
   getErrorMessage,
   keyToBytes,
   type Principal,
-} from '../../../base/index.js';
+} from '../../toolkit/base/index.js';
 import {
   checkNamedSelection,
   createContract,
@@ -26,25 +26,41 @@ import {
   SUBSCRIPTIONS_NAME,
   toJson,
   type WhenFull,
-} from '../../../protocol/index.js';
-import type { DeliveryNotice } from '../../replica/common/entry-result.js';
-import { eventPrefix, getEventPrefix, parseEventPrefix } from '../../replica/events/event-keys.js';
-import { type EventSink, type NewEvent, type SinkTopics } from '../../replica/events/event-sink.js';
-import type { PublishedEvent } from '../../replica/events/topic.js';
-import type { ActivatedOperations } from '../../replica/machines/machine-versions.js';
-import type { RegisteredMachine } from '../../replica/machines/registration.js';
-import type { ReplicaCore } from '../../replica/replica-core.js';
-import type { Feature, SystemCalls } from '../../replica/registry/seams.js';
-import { ShortageError } from '../../replica/common/shortage.js';
+} from '../../toolkit/protocol/index.js';
+import type { Topic } from '../../toolkit/state-machine/index.js';
+import type { DeliveryNotice } from '../../toolkit/state-machine/replica/common/entry-result.js';
+import {
+  eventPrefix,
+  getEventPrefix,
+  parseEventPrefix,
+} from '../../toolkit/state-machine/replica/events/event-keys.js';
+import {
+  type EventSink,
+  type NewEvent,
+  type SinkTopics,
+} from '../../toolkit/state-machine/replica/events/event-sink.js';
+import type { PublishedEvent } from '../../toolkit/state-machine/replica/events/topic.js';
+import type { ActivatedOperations } from '../../toolkit/state-machine/replica/machines/machine-versions.js';
+import type { RegisteredMachine } from '../../toolkit/state-machine/replica/machines/registration.js';
+import type { ReplicaCore } from '../../toolkit/state-machine/replica/replica-core.js';
+import type {
+  NamedTopics,
+  ReplicaFeature,
+  SystemCalls,
+} from '../../toolkit/state-machine/replica/registry/seams.js';
+import { ShortageError } from '../../toolkit/state-machine/replica/common/shortage.js';
 import { NamedCalls, SubscriptionsMachine } from './named-calls.js';
 import { createNamedSection } from './named-section.js';
 import { getTopicKey, NamedTopic, type PendingLimits } from './named-topic.js';
-import type { Semantics } from '../../semantics/versions.js';
+import type { Semantics } from '../../toolkit/state-machine/semantics/versions.js';
 
 const MAX_SHOWN_LENGTH = 10_000;
 
 /** The named subscriptions of a group. Part of the replicated state: only `apply` changes it. */
-export class NamedSubscriptions implements Feature, EventSink, SinkTopics {
+export class NamedSubscriptions implements ReplicaFeature, NamedTopics, EventSink, SinkTopics {
+  static readonly feature = 'export';
+
+  readonly named: NamedTopics = this;
   readonly calls: SystemCalls;
   readonly section = createNamedSection(
     () => this.all,
@@ -77,6 +93,14 @@ export class NamedSubscriptions implements Feature, EventSink, SinkTopics {
   /** The limits of each subscription. They do not depend on what the others hold. */
   get share(): PendingLimits {
     return this.#getShare(this.all.length);
+  }
+
+  findLimits(key: string): PendingLimits | undefined {
+    return this.topic(key) && this.share;
+  }
+
+  findEventKey(topic: Topic, number: number): string | undefined {
+    return topic instanceof NamedTopic ? this.getEventKey(topic, topic.at(number)!) : undefined;
   }
 
   topic(key: string): NamedTopic | undefined {

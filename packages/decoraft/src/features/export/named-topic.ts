@@ -10,9 +10,13 @@ import {
   type SubscriptionId,
   SUBSCRIPTIONS_MACHINE,
   type WhenFull,
-} from '../../../protocol/index.js';
-import { subscriptionKey } from '../../replica/events/event-keys.js';
-import { type PublishedEvent, type Subscription, Topic } from '../../replica/events/topic.js';
+} from '../../toolkit/protocol/index.js';
+import { subscriptionKey } from '../../toolkit/state-machine/replica/events/event-keys.js';
+import {
+  type PublishedEvent,
+  type Subscription,
+  Topic,
+} from '../../toolkit/state-machine/replica/events/topic.js';
 
 export type PendingLimits = Pick<GroupLimits, 'pendingEventBytes' | 'pendingEvents'>;
 

@@ -1,6 +1,6 @@
-import { is, parseOptions } from '../base/index.js';
-import { rpc, RpcService } from '../service/index.js';
-import { type FileId, FileStore } from '../storage/index.js';
+import { is, parseOptions } from '../../toolkit/base/index.js';
+import { rpc, RpcService } from '../../toolkit/service/index.js';
+import { type FileId, FileStore } from '../../toolkit/storage/index.js';
 
 /** Options of {@link Files}. */
 export interface FilesOptions {

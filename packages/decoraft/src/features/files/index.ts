@@ -5,6 +5,8 @@
  *
  * - `send-file.ts`: the sender, which resumes where the receiver's copy ends.
  * - `files.service.ts`: the receiver. `file-store.ts` of `storage/` keeps its files.
+ *
+ * Builds on no other feature.
  */
 import './generated/operations.js';
 

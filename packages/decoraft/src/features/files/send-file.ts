@@ -10,9 +10,9 @@ import {
   retry,
   systemClock,
   systemRandom,
-} from '../base/index.js';
-import type { Cluster } from '../client/index.js';
-import { type FileId, hashFile, readFilePart } from '../storage/index.js';
+} from '../../toolkit/base/index.js';
+import type { Cluster } from '../../toolkit/client/index.js';
+import { type FileId, hashFile, readFilePart } from '../../toolkit/storage/index.js';
 import { FilesClient } from './generated/files.client.js';
 
 /** Options of {@link sendFile}. */

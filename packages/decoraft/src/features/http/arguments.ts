@@ -1,7 +1,7 @@
 /**
  * Converts named arguments to positional ones. The node checks their types, after the caller's permission.
  */
-import { countInput, DecoraftError, getErrorMessage, VALUE_HEAP_BYTES } from '../base/index.js';
+import { countInput, DecoraftError, getErrorMessage, VALUE_HEAP_BYTES } from '../../toolkit/base/index.js';
 import {
   type ApiOperation,
   fromJson,
@@ -9,7 +9,7 @@ import {
   type NamedTypes,
   parseValue,
   type Schema,
-} from '../protocol/index.js';
+} from '../../toolkit/protocol/index.js';
 import { HttpError } from './problems.js';
 
 const UTF8 = new TextDecoder('utf-8', { fatal: true });

@@ -1,6 +1,6 @@
-import { type Clock, DecoraftError, Semaphore } from '../base/index.js';
-import { createNoTimeError } from '../rpc/index.js';
-import type { ApiRequest } from '../rpc/server/index.js';
+import { type Clock, DecoraftError, Semaphore } from '../../toolkit/base/index.js';
+import { createNoTimeError } from '../../toolkit/rpc/index.js';
+import type { ApiRequest } from '../../toolkit/rpc/server/index.js';
 
 const MIN_CALLS = 8;
 const FIRST_CALLS = 32;

@@ -1,15 +1,15 @@
 /** The clients through which HTTP requests reach this node. */
-import { type Clock, createRefusal, noopLogger, type Random, type Timer } from '../base/index.js';
-import { Cluster, DEFAULT_WINDOW } from '../client/index.js';
-import type { SessionId } from '../protocol/index.js';
-import { type Channel, ChannelPool, type Dialer, openChannel } from '../rpc/index.js';
+import { type Clock, createRefusal, noopLogger, type Random, type Timer } from '../../toolkit/base/index.js';
+import { Cluster, DEFAULT_WINDOW } from '../../toolkit/client/index.js';
+import type { SessionId } from '../../toolkit/protocol/index.js';
+import { type Channel, ChannelPool, type Dialer, openChannel } from '../../toolkit/rpc/index.js';
 import {
   type ApiRequest,
   getForwardedFor,
   type Pass,
   type RpcServer,
   type IdentifiedConnection,
-} from '../rpc/server/index.js';
+} from '../../toolkit/rpc/server/index.js';
 import { CallWindow } from './call-window.js';
 import { HttpError } from './problems.js';
 

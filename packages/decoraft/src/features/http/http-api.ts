@@ -9,8 +9,8 @@ import {
   onAbort,
   ThrottledLogger,
   withoutRetryAdvice,
-} from '../base/index.js';
-import type { Cluster, MachineCall } from '../client/index.js';
+} from '../../toolkit/base/index.js';
+import type { Cluster, MachineCall } from '../../toolkit/client/index.js';
 import {
   API_PATH,
   type ApiOperation,
@@ -38,8 +38,8 @@ import {
   type OperationKind,
   toRevealedJson,
   toKeyedArguments,
-} from '../protocol/index.js';
-import { encodeValue } from '../rpc/index.js';
+} from '../../toolkit/protocol/index.js';
+import { encodeValue } from '../../toolkit/rpc/index.js';
 import {
   type ApiRequest,
   type ApiResponse,
@@ -48,8 +48,8 @@ import {
   type Pass,
   serveFetch,
   serveNode,
-} from '../rpc/server/index.js';
-import { REFLECTION_SERVICE } from '../service/standard/index.js';
+} from '../../toolkit/rpc/server/index.js';
+import { REFLECTION_SERVICE } from '../../toolkit/service/standard/index.js';
 import { estimateHeapBytes, quote, readJson, readQuery } from './arguments.js';
 import type { LedGroup } from './call-window.js';
 import { type Caller, Callers, type CallersOptions } from './callers.js';

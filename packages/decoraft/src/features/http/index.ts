@@ -15,5 +15,8 @@
  *
  * Not served: methods that receive a stream, because few HTTP clients can send one, and the built-in
  * services.
+ *
+ * Builds on `monitoring`.
  */
 export { HttpApi, type HttpHandlers, type ServedTarget } from './http-api.js';
+export { createHttpApi } from './targets.js';

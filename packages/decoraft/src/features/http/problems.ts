@@ -6,9 +6,9 @@ import {
   getErrorMessageWithoutCode,
   getHttpStatus,
   isOutOfService,
-} from '../base/index.js';
-import { toJson } from '../protocol/index.js';
-import type { ApiResponse } from '../rpc/server/index.js';
+} from '../../toolkit/base/index.js';
+import { toJson } from '../../toolkit/protocol/index.js';
+import type { ApiResponse } from '../../toolkit/rpc/server/index.js';
 
 /** A refusal for which HTTP has a status of its own. */
 export class HttpError extends DecoraftError {

@@ -1,8 +1,8 @@
 /** The requests that await a workflow: `run` and `result`. */
-import { amendError, DecoraftError, hasCode } from '../base/index.js';
-import type { Cluster, MachineCall } from '../client/index.js';
-import { awaitRun } from '../client/workflow-client.js';
-import type { ApiRequest } from '../rpc/server/index.js';
+import { amendError, DecoraftError, hasCode } from '../../toolkit/base/index.js';
+import type { Cluster, MachineCall } from '../../toolkit/client/index.js';
+import { awaitRun } from '../../toolkit/client/workflow-client.js';
+import type { ApiRequest } from '../../toolkit/rpc/server/index.js';
 
 /** Returns the result of a run, or throws its error. Throws `Indeterminate` when the request ends or the client closes. */
 export async function awaitResult(

@@ -6,10 +6,10 @@ import {
   onAbort,
   type Timer,
   withoutRetryAdvice,
-} from '../base/index.js';
-import type { LiveQuery, LiveSnapshot } from '../client/index.js';
-import { toRevealedJson } from '../protocol/index.js';
-import type { ApiResponse, Pass } from '../rpc/server/index.js';
+} from '../../toolkit/base/index.js';
+import type { LiveQuery, LiveSnapshot } from '../../toolkit/client/index.js';
+import { toRevealedJson } from '../../toolkit/protocol/index.js';
+import type { ApiResponse, Pass } from '../../toolkit/rpc/server/index.js';
 import type { Caller } from './callers.js';
 import { formatProblem } from './problems.js';
 

@@ -21,7 +21,7 @@ import {
   sleep,
   stableHash,
   type Timer,
-} from '../base/index.js';
+} from '../../toolkit/base/index.js';
 import {
   BEFORE_ALL_EVENTS,
   type Call,
@@ -44,8 +44,8 @@ import {
   type SplitInfo,
   type SubscriptionId,
   writeFreshness,
-} from '../protocol/index.js';
-import { type Channel, decodeValue, methodId, serviceId } from '../rpc/index.js';
+} from '../../toolkit/protocol/index.js';
+import { type Channel, decodeValue, methodId, serviceId } from '../../toolkit/rpc/index.js';
 import type { Caller } from './callers.js';
 import type { Message } from './streams.js';
 

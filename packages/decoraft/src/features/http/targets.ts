@@ -1,13 +1,16 @@
 /** Tells the HTTP API what this node serves. */
-import { HttpApi, type ServedTarget } from '../../http/index.js';
-import type { ApiOperation } from '../../protocol/index.js';
-import { isProxied, type RpcServer } from '../../rpc/server/index.js';
-import { findServiceTable } from '../../service/standard/index.js';
-import { isEntities, getFormerNames, getOperationRoles, getOperations } from '../../state-machine/index.js';
-import type { ServedGroup } from '../group/node-groups.js';
-import type { NodePorts } from '../group/options.js';
-import type { RaftService } from '../group/raft-service.js';
-import { isOwnHost } from '../monitoring/monitor.js';
+import type { ApiOperation } from '../../toolkit/protocol/index.js';
+import { isProxied, type RpcServer } from '../../toolkit/rpc/server/index.js';
+import { findServiceTable } from '../../toolkit/service/standard/index.js';
+import {
+  isEntities,
+  getFormerNames,
+  getOperationRoles,
+  getOperations,
+} from '../../toolkit/state-machine/index.js';
+import type { NodePorts, RaftService, ServedGroup } from '../../toolkit/server/index.js';
+import { isOwnHost } from '../monitoring/index.js';
+import { HttpApi, type ServedTarget } from './http-api.js';
 
 interface HttpOptions extends Pick<NodePorts, 'clock' | 'logger' | 'random'> {
   readonly server: RpcServer;

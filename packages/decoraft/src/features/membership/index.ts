@@ -9,8 +9,10 @@
  * 3. `member.ts`: joins, and holds the lease of `lease.ts`. `observer.ts`: follows all changes.
  * 4. `local-members.ts`: keeps an observer that lags from naming a member of its own process as a leader.
  * 5. `heartbeats/`, `server/`: the sender of heartbeats, and the service and failure detector on the nodes.
+ *
+ * Builds on no other feature.
  */
-export type { StopListening } from '../base/index.js';
+export type { StopListening } from '../../toolkit/base/index.js';
 export { Member, type MemberEvents, type MemberOptions, type MembershipEnd } from './member.js';
 export { type Listener, Observer } from './observer.js';
 export {

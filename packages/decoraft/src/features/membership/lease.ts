@@ -1,4 +1,4 @@
-import type { Clock } from '../base/index.js';
+import type { Clock } from '../../toolkit/base/index.js';
 
 /**
  * Duration of a lease as a fraction of the member's timeout. The rest allows for clocks that run at different

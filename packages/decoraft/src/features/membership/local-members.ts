@@ -3,8 +3,8 @@
  * use different connections. So a member can have a new lease while an observer still names it as the leader from
  * before its outage. The observer looks the member up here, and names no leader until it has caught up.
  */
-import type { Clock } from '../base/index.js';
-import type { Cluster } from '../client/index.js';
+import type { Clock } from '../../toolkit/base/index.js';
+import type { Cluster } from '../../toolkit/client/index.js';
 import type { MemberIncarnation } from './records.js';
 
 export interface LocalMember {

@@ -6,8 +6,8 @@ import {
   EventEmitter,
   sleep,
   type Timer,
-} from '../base/index.js';
-import type { CallOptions, Cluster, Declared, Reset } from '../client/index.js';
+} from '../../toolkit/base/index.js';
+import type { CallOptions, Cluster, Declared, Reset } from '../../toolkit/client/index.js';
 import { HeartbeatSender } from './heartbeats/heartbeat-sender.js';
 import { type LeaseInstant, MemberLease } from './lease.js';
 import { addLocalMember } from './local-members.js';

@@ -1,4 +1,4 @@
-import { DecoraftError, getErrorMessageWithoutCode, hasCode } from '../base/index.js';
+import { DecoraftError, getErrorMessageWithoutCode, hasCode } from '../../toolkit/base/index.js';
 
 /** Throws the error of a first call to the registry. If the nodes have no registry, the error says how to add it. */
 export function rethrowWithAdvice(thrown: unknown): never {

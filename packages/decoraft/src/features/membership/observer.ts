@@ -6,8 +6,8 @@ import {
   Listeners,
   onAbort,
   type StopListening,
-} from '../base/index.js';
-import { type Cluster, Ending, type Reset, ResumingWatcher } from '../client/index.js';
+} from '../../toolkit/base/index.js';
+import { type Cluster, Ending, type Reset, ResumingWatcher } from '../../toolkit/client/index.js';
 import { isOutdatedLeader } from './local-members.js';
 import {
   type GroupChange,

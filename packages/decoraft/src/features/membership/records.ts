@@ -1,4 +1,4 @@
-import { DEFAULT_GROUP } from '../protocol/index.js';
+import { DEFAULT_GROUP } from '../../toolkit/protocol/index.js';
 
 /** A member at one version of the membership. */
 export interface MemberRecord {

@@ -1,7 +1,7 @@
 /** Tells whether a node is up to date in its groups, for its readiness probe. */
-import { type Clock, getErrorMessage, hasCode, withTimeout } from '../../base/index.js';
-import type { RaftNode } from '../../host/index.js';
-import type { GroupStatus } from '../group/group-status.js';
+import { type Clock, getErrorMessage, hasCode, withTimeout } from '../../toolkit/base/index.js';
+import type { RaftNode } from '../../toolkit/host/index.js';
+import type { GroupStatus } from '../../toolkit/server/index.js';
 
 /** Below the second after which a probe of Kubernetes times out by default. */
 export const READY_TIMEOUT_MS = 750;

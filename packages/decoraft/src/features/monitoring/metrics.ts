@@ -1,20 +1,19 @@
 import { getHeapStatistics } from 'node:v8';
-import { withTimeout } from '../../base/index.js';
+import { withTimeout } from '../../toolkit/base/index.js';
 import {
   countOpenDescriptors,
   getDescriptorLimit,
   getShortageCount,
   withReserve,
-} from '../../descriptors/index.js';
-import { isCounter, listDashboards } from '../../dashboard/server.js';
-import type { RaftNode } from '../../host/index.js';
-import { heartbeatServiceName } from '../../membership/server/index.js';
-import { CONSISTENCIES, DEFAULT_GROUP, getNodeName, groupServiceName } from '../../protocol/index.js';
-import type { RpcServer } from '../../rpc/server/index.js';
-import { getStatistics } from '../../storage/index.js';
-import type { GroupStatus } from '../group/group-status.js';
+} from '../../toolkit/descriptors/index.js';
+import { isCounter, listDashboards } from '../../toolkit/dashboard/server.js';
+import type { RaftNode } from '../../toolkit/host/index.js';
+import { heartbeatServiceName } from '../membership/server/index.js';
+import { CONSISTENCIES, DEFAULT_GROUP, getNodeName, groupServiceName } from '../../toolkit/protocol/index.js';
+import type { RpcServer } from '../../toolkit/rpc/server/index.js';
+import { getStatistics } from '../../toolkit/storage/index.js';
 import type { MetricsWriter } from './prometheus.js';
-import { findCache } from '../group/server-cache.js';
+import { findCache, type GroupStatus } from '../../toolkit/server/index.js';
 
 /** A disk that hangs must not hide the other measures. */
 const DISK_TIMEOUT_MS = 2_000;
@@ -111,7 +110,7 @@ export async function writeGroupMetrics(out: MetricsWriter, group: GroupStatus):
   await Promise.all([
     node && writeMembers(out, group, node),
     node && writeDashboards(out, group),
-    node && writeBackup(out, group),
+    ...group.parts.map(async (part) => part.measure?.(out)),
     writeDisk(out, group),
   ]);
   writeConsensus(out, group);
@@ -121,9 +120,7 @@ export async function writeGroupMetrics(out: MetricsWriter, group: GroupStatus):
   writeFaults(out, group);
   writeMethods(out, group);
   writeMachines(out, group);
-  writePauses(out, group);
   writeClients(out, group);
-  writeNamedSubscriptions(out, group);
 }
 
 function writeConsensus(out: MetricsWriter, { meters, node, replica }: GroupStatus): void {
@@ -230,19 +227,6 @@ async function writeMembers(out: MetricsWriter, { ports }: GroupStatus, node: Ra
   }
 }
 
-async function writeBackup(out: MetricsWriter, { backup }: GroupStatus): Promise<void> {
-  if (!backup) return;
-  const { ageMs } = await backup.readState();
-  out.gauge('decoraft_backup_age_seconds', 'Since the continuous backup was last complete.', ageMs / 1_000);
-  out.gauge(
-    'decoraft_backup_overdue_seconds',
-    'Delay of the deletion of old backups.',
-    backup.overdueMs / 1_000,
-  );
-  out.gauge('decoraft_backup_other_histories', 'Backups by other clusters.', backup.otherHistories.length);
-  out.counter('decoraft_backup_errors_total', 'Failed uploads, checks and deletions.', backup.errorCount);
-}
-
 async function writeDisk(out: MetricsWriter, { log, meters, node, ports }: GroupStatus): Promise<void> {
   out.gauge('decoraft_snapshot_in_progress', 'Whether this node takes a snapshot.', node?.snapshots.isTaking);
   const backupSeconds = meters.lastBackupMs && meters.lastBackupMs / 1_000;
@@ -330,14 +314,6 @@ function writeMachines(out: MetricsWriter, { node, pendingUpgrades, replica }: G
       summary.failedTables,
     );
   }
-  if (replica.split.hasNeighbours) {
-    const parts = replica.split.state.links.reduce((sum, { outgoing }) => sum + outgoing.length, 0);
-    out.gauge(
-      'decoraft_split_pending_parts',
-      'Parts of items that wait for another group of a split.',
-      parts,
-    );
-  }
   const rolledBack = machines.activations.all.filter(
     ({ machine }) => machines.activations.of(machine)!.rolledBackFrom,
   );
@@ -360,13 +336,6 @@ function writeMachines(out: MetricsWriter, { node, pendingUpgrades, replica }: G
   for (const [command, count] of replica.messages.state.dropped)
     out.with({ command }).counter('decoraft_messages_dropped_total', 'Messages without a receiver.', count);
   out.gauge('decoraft_timer_delay_seconds', 'Time for which the next timer is overdue.', overdueMs / 1_000);
-}
-
-function writePauses(out: MetricsWriter, { replica }: GroupStatus): void {
-  const { names, pausable } = replica.pauses;
-  const help = 'Whether its timers, messages and runs are paused.';
-  for (const machine of pausable)
-    out.with({ machine }).gauge('decoraft_machine_paused', help, names.includes(machine));
 }
 
 async function writeDashboards(out: MetricsWriter, group: GroupStatus): Promise<void> {
@@ -402,18 +371,4 @@ function writeClients(out: MetricsWriter, { node, readCounts, replica }: GroupSt
   );
   out.gauge('decoraft_subscriptions', 'Open subscriptions.', subscriptions.length);
   out.gauge('decoraft_subscription_backlog_events', 'Events that the slowest subscriber lacks.', backlog);
-}
-
-function writeNamedSubscriptions(out: MetricsWriter, { node, replica }: GroupStatus): void {
-  const nowMs = node?.logClock.now() ?? replica.time;
-  for (const { name, oldestTimeMs = nowMs, ...lag } of replica.named.list()) {
-    const own = out.with({ subscription: out.mask(name) });
-    const ageSeconds = Math.max(0, nowMs - oldestTimeMs) / 1_000;
-    own.gauge('decoraft_named_subscription_lag_events', 'Unacknowledged events.', lag.pendingEvents);
-    own.gauge('decoraft_named_subscription_lag_bytes', 'Size of unacknowledged events.', lag.pendingBytes);
-    own.gauge('decoraft_named_subscription_lag_seconds', 'Age of the oldest of them.', ageSeconds);
-    own.gauge('decoraft_named_subscription_used_ratio', 'Used part of the nearer limit.', lag.usedFraction);
-    own.gauge('decoraft_named_subscription_consumers', 'Active and waiting consumers.', lag.consumers);
-    own.gauge('decoraft_named_subscription_overflowed', 'Whether it has lost events.', lag.hasOverflowed);
-  }
 }

@@ -1,4 +1,4 @@
-import type { DurationHistogram } from '../../base/index.js';
+import type { DurationHistogram } from '../../toolkit/base/index.js';
 
 export const PROMETHEUS_CONTENT_TYPE = 'text/plain; version=0.0.4; charset=utf-8';
 

@@ -1,30 +1,19 @@
-/**
- * # Pauses
- *
- * An operator can stop the background work of a machine, while its clients continue. This feature only keeps
- * the set of paused machines. The work itself stays where it is, and no entry visits it until the pause ends:
- *
- * - Timers stay with their owners: see `Messages.takesTimers`.
- * - Mailboxes move to a queue of their own: see `Mailboxes.paused`. That also stops the command steps of
- *   runs.
- * - Service steps stay in their index: see `server/workflows/service-caller.ts`.
- *
- * Not paused: `sessionEnded()`. Sessions end in order, so one paused machine would keep the locks of all
- * others.
- */
-import { ByteReader, ByteWriter, compareText, DecoraftError } from '../../../base/index.js';
-import {
-  type MachineDefinition,
-  type MachineId,
-  type PauseProposal,
-  readMany,
-} from '../../../protocol/index.js';
-import type { ReplicaCore } from '../../replica/replica-core.js';
-import type { EntryHandlers, Feature } from '../../replica/registry/seams.js';
-import type { ReplicaSnapshotHeader } from '../../replica/snapshot/replica-snapshot.js';
-import type { Section } from '../../replica/common/sections.js';
+import { compareText, DecoraftError } from '../../toolkit/base/index.js';
+import { canonicalEncode, type MachineDefinition, type MachineId } from '../../toolkit/protocol/index.js';
+import { createSection } from '../../toolkit/state-machine/replica/common/sections.js';
+import type { ReplicaCore } from '../../toolkit/state-machine/replica/replica-core.js';
+import type { EntryHandlers, ReplicaFeature } from '../../toolkit/state-machine/replica/registry/seams.js';
+import type { ReplicaSnapshotHeader } from '../../toolkit/state-machine/replica/snapshot/replica-snapshot.js';
 
-const SECTION = 'pauses';
+const SECTION = 'pauses.state';
+
+/** Pauses or resumes the timers, messages and runs of machines. Its result is {@link Pauses.names}. */
+export interface PauseProposal {
+  readonly kind: 'pauses.set';
+  readonly isPaused: boolean;
+  /** A registered name; `undefined` for all machines of the application. */
+  readonly machine: string | undefined;
+}
 
 /** The operator's decision, which each part of a split group passes on to its children. */
 export interface PauseOrder {
@@ -36,25 +25,28 @@ export interface PauseOrder {
   readonly machines: readonly MachineId[];
 }
 
+interface SavedPauses {
+  readonly order: PauseOrder;
+  readonly paused: readonly MachineId[];
+}
+
 const NO_ORDER: PauseOrder = { epoch: '', machines: [] };
 
-export class Pauses implements Feature {
-  readonly entries: EntryHandlers = { pause: (proposal) => this.#apply(proposal) };
-  readonly section: Section = {
+export class Pauses implements ReplicaFeature {
+  static readonly feature = 'pauses';
+
+  readonly entries: EntryHandlers<PauseProposal> = { 'pauses.set': (proposal) => this.#apply(proposal) };
+  readonly section = createSection<SavedPauses>({
     name: SECTION,
     save: () => {
       const isInitial = this.#order.epoch === '' && this.#paused.size === 0;
-      return isInitial ? undefined : { head: encode(this.#order, [...this.#paused]) };
+      return isInitial ? undefined : { order: this.#order, paused: [...this.#paused] };
     },
-    decode: (data) => {
-      const { order, paused } = data ? decode(data.head) : { order: NO_ORDER, paused: [] };
-      return () => {
-        this.#order = order;
-        this.#replace(paused);
-      };
+    restore: ({ order, paused } = { order: NO_ORDER, paused: [] }) => {
+      this.#order = order;
+      this.#replace(paused);
     },
-    convertForRestore: (head) => head,
-  };
+  });
   /** Receives each new order while its entry is applied. */
   onOrder: ((order: PauseOrder) => void) | undefined;
   readonly #core: ReplicaCore;
@@ -107,8 +99,11 @@ export class Pauses implements Feature {
     if (before.some((machine) => !this.#paused.has(machine))) this.#core.messages.wakeResumed();
   }
 
-  /** Ends the pause of a removed machine, so that its messages become dead letters instead of waiting forever. */
-  machineRemoved(machine: MachineId): void {
+  /**
+   * Ends the pause of a removed machine, so that its messages become dead letters instead of waiting forever. A part
+   * would run the paused work if the end of the pause arrived before the removal.
+   */
+  removalAnnounced(machine: MachineId): void {
     if (!this.#paused.delete(machine)) return;
     this.adopt({ ...this.#order, machines: this.#order.machines.filter((id) => id !== machine) });
     this.#core.messages.wakeResumed();
@@ -140,29 +135,14 @@ export class Pauses implements Feature {
 /** Pauses all machines in the first snapshot of a restored cluster. Must be applied to all its groups. */
 export function pauseSnapshot(head: ReplicaSnapshotHeader, clusterId: string): ReplicaSnapshotHeader {
   const machines = head.activated.filter(isPausable).map(({ machine }) => machine);
-  const section = encode({ epoch: clusterId, machines }, machines);
+  const section = canonicalEncode({
+    order: { epoch: clusterId, machines },
+    paused: machines,
+  } satisfies SavedPauses);
   return { ...head, sections: new Map(head.sections).set(SECTION, section) };
 }
 
 /** The cluster itself depends on the timers of Decoraft's own machines. */
 function isPausable({ name }: MachineDefinition): boolean {
   return !name.startsWith('decoraft.');
-}
-
-function encode(order: PauseOrder, paused: readonly MachineId[]): Uint8Array {
-  const writer = new ByteWriter().text(order.epoch);
-  for (const machines of [order.machines, paused]) {
-    writer.u32(machines.length);
-    for (const machine of machines) writer.u32(machine);
-  }
-  return writer.finish();
-}
-
-function decode(bytes: Uint8Array): { readonly order: PauseOrder; readonly paused: readonly MachineId[] } {
-  const reader = new ByteReader(bytes);
-  const readMachines = () => readMany(reader, () => reader.u32() as MachineId);
-  const order = { epoch: reader.text(), machines: readMachines() };
-  const paused = readMachines();
-  reader.end();
-  return { order, paused };
 }

@@ -1,12 +1,12 @@
-import { DecoraftError, stableHash } from '../base/index.js';
+import { DecoraftError, stableHash } from '../../toolkit/base/index.js';
 import {
   assertNotChildGroup,
   checkGroupName,
   DEFAULT_GROUP,
   groupServiceName,
   type MemberAddress,
-} from '../protocol/index.js';
-import { cmd, qry, StateMachine } from '../state-machine/index.js';
+} from '../../toolkit/protocol/index.js';
+import { cmd, qry, StateMachine } from '../../toolkit/state-machine/index.js';
 import type { Admission, Assignment, GroupPlacement, PlacementView } from './records.js';
 import { planSplit } from './splits.js';
 

@@ -1,4 +1,4 @@
-import { rpc, RpcService } from '../service/index.js';
+import { rpc, RpcService } from '../../toolkit/service/index.js';
 import type { LeaderReport, NodeLabel, PlacementOverview } from './records.js';
 
 /** Implemented by the placement of a node. */

@@ -1,4 +1,4 @@
-import type { MemberAddress } from '../protocol/index.js';
+import type { MemberAddress } from '../../toolkit/protocol/index.js';
 
 /** The name of the table in the group `main`, and of the service on each node. */
 export const PLACEMENT_NAME = 'decoraft.placement';

@@ -1,4 +1,4 @@
-import { DecoraftError } from '../base/index.js';
+import { DecoraftError } from '../../toolkit/base/index.js';
 import {
   DEFAULT_GROUP,
   getRootGroup,
@@ -6,7 +6,7 @@ import {
   MAX_SPLIT_PARTS,
   SLOT_COUNT,
   type SlotRange,
-} from '../protocol/index.js';
+} from '../../toolkit/protocol/index.js';
 import type { GroupPlacement, SplitRecord } from './records.js';
 
 /**

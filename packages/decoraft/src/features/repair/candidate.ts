@@ -17,22 +17,21 @@
  * An operator may already have corrected a key by hand. The candidate repeats that correction although it has
  * not caused the damage, so its state may be wrong too. Only a person can tell, so such a key needs a decision.
  */
-import { areEqualBytes, bytesToKey, getActor, DecoraftError } from '../../../base/index.js';
+import { areEqualBytes, bytesToKey, getActor, DecoraftError } from '../../toolkit/base/index.js';
 import {
   type Call,
   checkEntityKey,
   isWorkflow,
   type MachineId,
   type Outcome,
-  type RepairProposal,
-} from '../../../protocol/index.js';
-import { decodeCall } from '../../replica/machines/decode-call.js';
-import type { CommandPosition } from '../../replica/common/position.js';
-import { getDefinition } from '../../replica/machines/definition.js';
-import { getApplication } from '../../replica/machines/machine-versions.js';
-import type { RegisteredMachine } from '../../replica/machines/registration.js';
-import type { Address } from '../../replica/common/delivery.js';
-import type { EntityTimer } from '../../store/entities/record.js';
+} from '../../toolkit/protocol/index.js';
+import { decodeCall } from '../../toolkit/state-machine/replica/machines/decode-call.js';
+import type { CommandPosition } from '../../toolkit/state-machine/replica/common/position.js';
+import { getDefinition } from '../../toolkit/state-machine/replica/machines/definition.js';
+import { getApplication } from '../../toolkit/state-machine/replica/machines/machine-versions.js';
+import type { RegisteredMachine } from '../../toolkit/state-machine/replica/machines/registration.js';
+import type { Address } from '../../toolkit/state-machine/replica/common/delivery.js';
+import type { EntityTimer } from '../../toolkit/state-machine/store/entities/record.js';
 import { findChangedFields, findRemedy, type Remedy } from './difference.js';
 import {
   type EntityReplica,
@@ -45,7 +44,8 @@ import {
 } from './image.js';
 import { type ClassOfMachine, LinkedKeys, listLinkedMachines } from './linked-keys.js';
 import { listEffects, NO_EFFECTS, type Output, Shadow } from './shadow.js';
-import type { InstanceChange } from '../../transaction/changes.js';
+import type { InstanceChange } from '../../toolkit/state-machine/transaction/changes.js';
+import type { RepairProposal } from './records.js';
 
 /** The most differing results and messages of one key that are kept. Further ones are only counted. */
 const MAX_OUTPUTS = 3;

@@ -1,15 +1,19 @@
-import { afterEventLoopTurn, DecoraftError } from '../base/index.js';
-import { hashBehaviour } from '../protocol/index.js';
+import { afterEventLoopTurn, DecoraftError } from '../../toolkit/base/index.js';
+import { hashBehaviour } from '../../toolkit/protocol/index.js';
 import {
-  Candidate,
-  type CandidateOptions,
-  cloneMachine,
-  type KeyDifference,
-} from '../state-machine/index.js';
-import { type Chain, findStart } from './history.js';
-import { findMachines, type NodeMachines } from './machines.js';
-import { createLocalSupervisor } from './read-ahead.js';
-import { Replay, type ReplayOptions, type ReplayProgress } from './replay.js';
+  type Chain,
+  createLocalSupervisor,
+  findMachines,
+  findStart,
+  type NodeCode,
+  Replay,
+  type ReplayOptions,
+  type ReplayProgress,
+} from '../replay/index.js';
+import { Split } from '../split/index.js';
+import { Candidate, type CandidateOptions, type KeyDifference } from './candidate.js';
+import { Repairs } from './feature.js';
+import { cloneMachine } from './shadow.js';
 
 const KEYS_PER_TURN = 1_000;
 
@@ -48,7 +52,7 @@ interface Part {
 export class CorrectedReplay {
   /** The new parts whose history begins after they had received their keys, so that it may lack commands. */
   readonly lateParts: string[] = [];
-  readonly #node: NodeMachines;
+  readonly #node: NodeCode;
   readonly #options: CorrectedReplayOptions;
   readonly #shadow: Replay;
   readonly #candidate: Candidate;
@@ -58,7 +62,7 @@ export class CorrectedReplay {
   #failure: unknown;
 
   /** @throws DecoraftError `NotFound` if the build lacks a release. */
-  static async open(node: NodeMachines, options: CorrectedReplayOptions): Promise<CorrectedReplay> {
+  static async open(node: NodeCode, options: CorrectedReplayOptions): Promise<CorrectedReplay> {
     const shadow = await openReplay(node, options, options.root);
     try {
       return new CorrectedReplay(node, options, shadow);
@@ -68,7 +72,7 @@ export class CorrectedReplay {
     }
   }
 
-  private constructor(node: NodeMachines, options: CorrectedReplayOptions, shadow: Replay) {
+  private constructor(node: NodeCode, options: CorrectedReplayOptions, shadow: Replay) {
     this.#node = node;
     this.#options = options;
     this.#shadow = shadow;
@@ -103,7 +107,9 @@ export class CorrectedReplay {
    * compared.
    */
   get missingParts(): readonly string[] {
-    const children = [...this.#parts.values()].flatMap(({ replay }) => replay.replica.split.children);
+    const children = [...this.#parts.values()].flatMap(
+      ({ replay }) => replay.replica.features.ownership.children,
+    );
     return children.map(({ group }) => group).filter((group) => !this.#parts.get(group)?.isFollowed);
   }
 
@@ -152,7 +158,8 @@ export class CorrectedReplay {
       while (!batches.next().done) await this.#pause();
       await this.#shadow.replica.rows.drain();
     }
-    for (const child of replay.replica.split.children) await this.#advance(spans, child.group, part);
+    for (const child of replay.replica.features.ownership.children)
+      await this.#advance(spans, child.group, part);
   }
 
   async #openPart({ after, chain }: Span, parent: Part | undefined): Promise<Part> {
@@ -166,7 +173,7 @@ export class CorrectedReplay {
     const first = isNew ? chain.starts[0].index : after;
     await replay.startAt(findStart(chain, first));
     await replay.runTo(first);
-    const { split } = replay.replica;
+    const split = replay.replica.get(Split);
     if (isNew && split.isReady) this.lateParts.push(chain.group);
     for (const { group } of isNew ? [] : split.children) earlierChildren.add(group);
     await this.#follow(part);
@@ -177,16 +184,18 @@ export class CorrectedReplay {
     const candidate = this.#candidate;
     const { replay } = part;
     const { replica } = replay;
-    if (!replica.split.isReady) return;
+    if (!replica.features.ownership.isReady) return;
     part.isFollowed = true;
     for (const _ of candidate.begin(replica)) await this.#pause();
     replay.beforeChange = (machine, key) =>
       this.#guard(() => candidate.beforeChange(replica, { machine, key }));
     replay.afterCommand = (...command) => this.#guard(() => candidate.afterCommand(replica, ...command));
-    replica.erasures.onErased = (address) => this.#guard(() => candidate.afterErasure(replica, address));
+    replica.listen({
+      onErased: (address) => address && this.#guard(() => candidate.afterErasure(replica, address)),
+    });
     replay.afterIntervention = (address, action) =>
       this.#guard(() => candidate.afterIntervention(replica, address, action));
-    replay.afterRepair = (repair) => this.#guard(() => candidate.afterRepair(replica, repair));
+    replica.get(Repairs).onRepaired = (repair) => this.#guard(() => candidate.afterRepair(replica, repair));
   }
 
   #guard(work: () => void): void {
@@ -206,11 +215,7 @@ export class CorrectedReplay {
 }
 
 /** The replays are open at the same time, so each needs instances of its own. */
-async function openReplay(
-  node: NodeMachines,
-  options: CorrectedReplayOptions,
-  chain: Chain,
-): Promise<Replay> {
+async function openReplay(node: NodeCode, options: CorrectedReplayOptions, chain: Chain): Promise<Replay> {
   const { group } = chain;
   const code = findMachines(node, group);
   const clones = Object.entries(code.machines).map(

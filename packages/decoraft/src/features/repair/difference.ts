@@ -1,16 +1,11 @@
 /** Compares two images of a key, and creates the repair that leads from the first to the second. */
-import { areEqualBytes, keyToBytes, NO_BYTES } from '../../../base/index.js';
-import {
-  encodeProposal,
-  MAX_REPAIR_BYTES,
-  type RepairProposal,
-  type RowRepair,
-} from '../../../protocol/index.js';
-import { listFields } from '../../replica/machines/machine-versions.js';
-import type { RegisteredMachine } from '../../replica/machines/registration.js';
-import { decodeState } from '../../fields/decoder.js';
-import { encodeState } from '../../fields/encoder.js';
-import { encodeRecord, type EntityHeader } from '../../store/entities/record.js';
+import { areEqualBytes, keyToBytes, NO_BYTES } from '../../toolkit/base/index.js';
+import { encodeProposal } from '../../toolkit/protocol/index.js';
+import { listFields } from '../../toolkit/state-machine/replica/machines/machine-versions.js';
+import type { RegisteredMachine } from '../../toolkit/state-machine/replica/machines/registration.js';
+import { decodeState } from '../../toolkit/state-machine/fields/decoder.js';
+import { encodeState } from '../../toolkit/state-machine/fields/encoder.js';
+import { encodeRecord, type EntityHeader } from '../../toolkit/state-machine/store/entities/record.js';
 import {
   type EntityReplica,
   hashEntity,
@@ -19,6 +14,7 @@ import {
   type PresentImage,
   type Rows,
 } from './image.js';
+import { MAX_REPAIR_BYTES, type RepairProposal, type RowRepair } from './records.js';
 
 const NO_ROWS: Rows = new Map();
 
@@ -95,7 +91,7 @@ export function findRemedy(options: RemedyOptions): Remedy {
   if (reason !== undefined) return { kind: 'impossible', reason };
   const clearsTables = before.kind !== 'present' || before.hasUnstoredRows;
   const repair: RepairProposal = {
-    kind: 'repair',
+    kind: 'repair.entity',
     operator: '',
     sinceMs,
     machine: candidate.id,

@@ -1,49 +1,20 @@
-/**
- * # Repairs
- *
- * After a bad release, an operator computes the right state of each damaged entity on its own computer, and
- * the group stores that state. The computation is never replicated: a `repair` entry carries its result as
- * data.
- *
- * 1. `candidate.ts` follows a replay, and passes the commands of each key to other code.
- * 2. `shadow.ts` holds the copies of the keys on which that code runs.
- * 3. `image.ts` reads the state of a key from either side. `difference.ts` turns two images into a repair.
- * 4. This file applies a repair, if the entity has not changed since.
- * 5. `linked-keys.ts` finds the keys that transactions have changed together. One entry repairs all of them, or none.
- *
- * "Has not changed" compares the index of the entity's last change, and not its state. A balance that was
- * repaired from 99 to 100 may be 99 again after a withdrawal, and a repeated repair must not undo that.
- *
- * The index does not prove that the operator's replay has computed the state that the cluster has. So the leader
- * also compares a hash of the entity, before it logs the repair: see {@link Repairs.compare}.
- *
- * A repair runs no command, so it sends no message and notifies no event.
- *
- * Not implemented: repairs of single machines, whose whole state would have to fit into one entry, and of the
- * runs of workflows, which would repeat their steps.
- */
-import { DecoraftError, type OrderedKey } from '../../../base/index.js';
-import {
-  checkFields,
-  isWorkflow,
-  type RepairProposal,
-  type RepairStatus,
-  type TimerId,
-} from '../../../protocol/index.js';
-import type { RegisteredMachine } from '../../replica/machines/registration.js';
-import type { EntryHandlers, Feature } from '../../replica/registry/seams.js';
-import { RowChanges } from '../../store/row-changes.js';
-import type { PausableWork } from '../../replica/common/pausable.js';
-import { type Entries, NO_ENTRIES } from '../../replica/common/stored-entries.js';
-import { decodeState } from '../../fields/decoder.js';
-import type { EntityStore } from '../../store/entities/entity-store.js';
+import { DecoraftError, type OrderedKey } from '../../toolkit/base/index.js';
+import { checkFields, isWorkflow, type TimerId } from '../../toolkit/protocol/index.js';
+import type { RegisteredMachine } from '../../toolkit/state-machine/replica/machines/registration.js';
+import type { EntryHandlers, ReplicaFeature } from '../../toolkit/state-machine/replica/registry/seams.js';
+import { RowChanges } from '../../toolkit/state-machine/store/row-changes.js';
+import type { PausableWork } from '../../toolkit/state-machine/replica/common/pausable.js';
+import { type Entries, NO_ENTRIES } from '../../toolkit/state-machine/replica/common/stored-entries.js';
+import { decodeState } from '../../toolkit/state-machine/fields/decoder.js';
+import type { EntityStore } from '../../toolkit/state-machine/store/entities/entity-store.js';
 import {
   decodeRecord,
   encodeRecord,
   type EntityHeader,
   type EntityRecord,
-} from '../../store/entities/record.js';
+} from '../../toolkit/state-machine/store/entities/record.js';
 import { type EntityReplica, hashEntity, listStoredFields } from './image.js';
+import type { LinkedRepairProposal, RepairProposal, RepairStatus } from './records.js';
 
 /** A repair whose code has run. Nothing is stored yet. */
 interface PreparedRepair {
@@ -58,10 +29,13 @@ interface PreparedRepair {
   };
 }
 
-export class Repairs implements Feature {
-  readonly entries: EntryHandlers = {
-    repair: (repair) => this.#toResult(this.#isCurrent(repair) && this.#storeAll([this.#prepare(repair)])),
-    'linked-repair': ({ repairs }) => this.#applyLinked(repairs),
+export class Repairs implements ReplicaFeature {
+  static readonly feature = 'repair';
+
+  readonly entries: EntryHandlers<LinkedRepairProposal | RepairProposal> = {
+    'repair.entity': (repair) =>
+      this.#toResult(this.#isCurrent(repair) && this.#storeAll([this.#prepare(repair)])),
+    'repair.linked': ({ repairs }) => this.#applyLinked(repairs),
   };
   /** Set by a replay. Called after an entity was repaired, and must not throw. */
   onRepaired: ((repair: RepairProposal) => void) | undefined;
@@ -158,7 +132,10 @@ export class Repairs implements Feature {
       target?.rows.commit();
       live.find(machine)?.invalidateEntity(key);
     }
-    for (const { repair } of prepared) this.onRepaired?.(repair);
+    for (const { repair } of prepared) {
+      this.#replica.options.onReplaced?.(repair);
+      this.onRepaired?.(repair);
+    }
     this.#checkSubscribers(prepared.flatMap(({ target }) => target?.copy ?? []));
     return true;
   }

@@ -10,20 +10,27 @@ import {
   keyToBytes,
   NO_BYTES,
   type Row,
-} from '../../../base/index.js';
-import type { AnyTable } from '../../api/table.js';
-import { type ActivatedOperations, listFields } from '../../replica/machines/machine-versions.js';
-import type { Address } from '../../replica/common/delivery.js';
-import type { ReplicaCore } from '../../replica/replica-core.js';
-import { encodeState } from '../../fields/encoder.js';
-import { encodeMachineState } from '../../fields/machine-state.js';
-import { initialRows } from '../../fields/table-fields.js';
-import type { EntityStores } from '../../store/entities/entity-stores.js';
-import { decodeRecord, type EntityHeader, type EntityTimer } from '../../store/entities/record.js';
-import type { EntityAddress } from '../../../protocol/index.js';
-import { toPrefixRange } from '../../../rows/index.js';
-import { toOwner } from '../../store/keys.js';
-import type { MachineStore } from '../../store/machine-store.js';
+} from '../../toolkit/base/index.js';
+import type { AnyTable } from '../../toolkit/state-machine/api/table.js';
+import {
+  type ActivatedOperations,
+  listFields,
+} from '../../toolkit/state-machine/replica/machines/machine-versions.js';
+import type { Address } from '../../toolkit/state-machine/replica/common/delivery.js';
+import type { ReplicaCore } from '../../toolkit/state-machine/replica/replica-core.js';
+import { encodeState } from '../../toolkit/state-machine/fields/encoder.js';
+import { encodeMachineState } from '../../toolkit/state-machine/fields/machine-state.js';
+import { initialRows } from '../../toolkit/state-machine/fields/table-fields.js';
+import type { EntityStores } from '../../toolkit/state-machine/store/entities/entity-stores.js';
+import {
+  decodeRecord,
+  type EntityHeader,
+  type EntityTimer,
+} from '../../toolkit/state-machine/store/entities/record.js';
+import type { EntityAddress } from '../../toolkit/protocol/index.js';
+import { toPrefixRange } from '../../toolkit/rows/index.js';
+import { toOwner } from '../../toolkit/state-machine/store/keys.js';
+import type { MachineStore } from '../../toolkit/state-machine/store/machine-store.js';
 
 const ROWS_PER_PAGE = 1_000;
 const ROWS_PER_READ = 256;

@@ -7,7 +7,7 @@ import {
   listUniqueIndexes,
   type MachineId,
   type OperationTable,
-} from '../../../protocol/index.js';
+} from '../../toolkit/protocol/index.js';
 
 /** Disjoint sets of keys, by their names. */
 export class LinkedKeys {

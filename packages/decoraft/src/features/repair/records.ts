@@ -1,7 +1,5 @@
-/** An operator replaces the state of one entity. `state-machine/features/repair/` has the overview. */
-import { ByteReader, ByteWriter } from '../base/index.js';
-import type { MachineId } from './ids.js';
-import { readMany } from './read-many.js';
+/** An operator replaces the state of one entity. `features/repair/` has the overview. */
+import type { MachineId } from '../../toolkit/protocol/index.js';
 
 /** The change of one row of a table. Key and value are encoded like the state of a machine. */
 export interface RowRepair {
@@ -13,7 +11,7 @@ export interface RowRepair {
 
 /** Proposed by the leader for an operator. Its result is a {@link RepairStatus}. */
 export interface RepairProposal {
-  readonly kind: 'repair';
+  readonly kind: 'repair.entity';
   /** The name that the operator's computer reports. The entry also has the authenticated principal. */
   readonly operator: string;
   /** The log time at which the corrected replay began. 0 if the state is that of an earlier moment. */
@@ -38,12 +36,12 @@ export const MAX_LINKED_REPAIRS = 5_000;
 
 /** The repairs of entities that transactions have changed together. All of them apply, or none. */
 export interface LinkedRepairProposal {
-  readonly kind: 'linked-repair';
+  readonly kind: 'repair.linked';
   readonly repairs: readonly RepairProposal[];
 }
 
 export const listRepairs = (proposal: LinkedRepairProposal | RepairProposal): readonly RepairProposal[] =>
-  proposal.kind === 'repair' ? [proposal] : proposal.repairs;
+  proposal.kind === 'repair.entity' ? [proposal] : proposal.repairs;
 
 /** `changed`: the entity no longer has the state that the operator saw, and was left alone. */
 export type RepairStatus = 'repaired' | 'changed';
@@ -54,38 +52,3 @@ export type RepairResult =
 
 /** The response to `GROUP_METHOD.repair`. After `moved`, the request belongs to that child of a split. */
 export type RepairResponse = RepairResult | { readonly kind: 'moved'; readonly group: string };
-
-export function writeRepair(writer: ByteWriter, repair: RepairProposal): ByteWriter {
-  writer.text(repair.operator).f64(repair.sinceMs).u32(repair.machine).text(repair.key);
-  writer.u53(repair.changedAt).bytes(repair.record).u8(Number(repair.clearsTables)).u32(repair.rows.length);
-  for (const { key, table, value } of repair.rows) writer.text(table).bytes(key).bytes(value);
-  return repair.seenHash === undefined ? writer : writer.text(repair.seenHash);
-}
-
-export function readRepair(reader: ByteReader): RepairProposal {
-  return {
-    kind: 'repair',
-    operator: reader.text(),
-    sinceMs: reader.f64(),
-    machine: reader.u32() as MachineId,
-    key: reader.text(),
-    changedAt: reader.u53(),
-    record: reader.bytes(),
-    clearsTables: reader.u8() === 1,
-    rows: readMany(reader, () => ({ table: reader.text(), key: reader.bytes(), value: reader.bytes() })),
-    ...(reader.remaining > 0 && { seenHash: reader.text() }),
-  };
-}
-
-export function writeLinkedRepair(writer: ByteWriter, { repairs }: LinkedRepairProposal): ByteWriter {
-  writer.u32(repairs.length);
-  for (const repair of repairs) writer.bytes(writeRepair(new ByteWriter(), repair).finish());
-  return writer;
-}
-
-export function readLinkedRepair(reader: ByteReader): LinkedRepairProposal {
-  return {
-    kind: 'linked-repair',
-    repairs: readMany(reader, () => readRepair(new ByteReader(reader.bytes()))),
-  };
-}

@@ -1,68 +1,56 @@
-import {
-  DecoraftError,
-  hasCode,
-  noopLogger,
-  PendingWaits,
-  systemClock,
-  systemRandom,
-} from '../../base/index.js';
-import { getClusterFingerprint } from '../../host/index.js';
-import {
-  encodeProposal,
-  GROUP_METHOD,
-  groupServiceName,
-  type LinkedRepairProposal,
-  type RepairProposal,
-  type RepairResponse,
-  type RepairResult,
-} from '../../protocol/index.js';
-import type { Entry } from '../../raft/index.js';
-import { ChannelPool, decodeValue, encodeValue, methodId, serviceId } from '../../rpc/index.js';
-import { BACKUP_ENTRIES_METHOD } from '../backup/backup.js';
-import { LeaderClient } from '../group/leader-client.js';
-import { ClusterAdmin, type ClusterAdminOptions } from './cluster-admin.js';
-
-type Options = ClusterAdminOptions & { readonly timeoutMs: number };
+import { DecoraftError, hasCode } from '../../toolkit/base/index.js';
+import { getClusterFingerprint } from '../../toolkit/host/index.js';
+import { groupServiceName, inGroup } from '../../toolkit/protocol/index.js';
+import type { Entry } from '../../toolkit/raft/index.js';
+import { decodeValue, encodeValue, methodId, serviceId } from '../../toolkit/rpc/index.js';
+import { ClusterAdmin, type ClusterAdminOptions } from '../../toolkit/server/index.js';
+import { BACKUP_ENTRIES_METHOD } from '../backup/index.js';
+import { REPAIR_SERVICE } from './client.js';
+import { RepairServiceClient } from './generated/repair-service.client.js';
+import type { LinkedRepairProposal, RepairProposal, RepairResult } from './records.js';
 
 /** The requests of `decoraft history repair` to the parts of one group. They need the role `decoraft:admin`. */
 export class RepairClient {
-  readonly #options: Options;
-  readonly #channels: ChannelPool;
-  readonly #leaders = new Map<string, LeaderClient>();
+  readonly #admin: ClusterAdmin;
+  readonly #service: RepairServiceClient;
+  /** The nodes that have responded. */
+  readonly #addresses: readonly string[];
 
   /** @throws DecoraftError `ClusterMismatch` unless the group has this ID; like `ClusterAdmin.survey`. */
-  static async connect(options: Options, clusterId: string): Promise<RepairClient> {
+  static async connect(options: ClusterAdminOptions, clusterId: string): Promise<RepairClient> {
     const admin = new ClusterAdmin(options);
-    const { nodes, view } = await admin.survey().finally(() => admin.close());
-    if (view.cluster !== getClusterFingerprint(clusterId)) {
+    try {
+      const { nodes, view } = await admin.survey();
+      const addresses = nodes.filter(({ info }) => info).map(({ address }) => address);
+      if (view.cluster === getClusterFingerprint(clusterId)) return new RepairClient(admin, addresses);
       const problem = `the plan is for cluster ${clusterId}, but ${options.addresses[0]} belongs to another`;
       throw new DecoraftError('ClusterMismatch', `${problem}; correct the address, or make a new plan`);
+    } catch (thrown) {
+      admin.close();
+      throw thrown;
     }
-    const pin = options.addresses.map((address) => address.split('#')[1]).find((one) => one !== undefined);
-    const addresses = nodes.filter(({ info }) => info).map(({ address }) => address);
-    return new RepairClient({ pin, ...options, addresses });
   }
 
-  private constructor(options: Options) {
-    this.#options = options;
-    const backoff = { baseMs: 50, maxMs: 500 };
-    this.#channels = new ChannelPool({ ...options, clock: systemClock, random: systemRandom, backoff });
+  private constructor(admin: ClusterAdmin, addresses: readonly string[]) {
+    this.#admin = admin;
+    this.#service = new RepairServiceClient(admin, REPAIR_SERVICE);
+    this.#addresses = addresses;
   }
 
   /**
    * Follows the key if a split has moved it. If a response is lost, the repeated request reports `changed`.
    */
   async repair(part: string, repair: LinkedRepairProposal | RepairProposal): Promise<RepairResult> {
-    const bytes = await this.#call(part, GROUP_METHOD.repair, encodeProposal(repair));
-    const response = decodeValue(bytes) as RepairResponse;
+    const response = await this.#service.with(inGroup(part)).repair(repair);
     return response.kind === 'moved' ? this.repair(response.group, repair) : response;
   }
 
   /** Runs `work` while the leader of a part accepts no commands. The leader ends that after a second. */
   async whileHeld(part: string, work: () => Promise<void>): Promise<void> {
-    await this.#call(part, GROUP_METHOD.holdCommands, Uint8Array.of(1));
+    const service = this.#service.with(inGroup(part));
+    await service.holdCommands(true);
     await work();
-    await this.#call(part, GROUP_METHOD.holdCommands, Uint8Array.of(0));
+    await service.holdCommands(false);
   }
 
   /**
@@ -70,10 +58,10 @@ export class RepairClient {
    */
   async readEntries(part: string, after: number): Promise<readonly Entry[] | undefined> {
     const service = serviceId(groupServiceName(part));
-    for (const address of this.#options.addresses) {
-      const signal = AbortSignal.timeout(this.#options.timeoutMs);
+    for (const address of this.#addresses) {
+      const signal = AbortSignal.timeout(this.#admin.timeoutMs);
       try {
-        const channel = await this.#channels.channel(address, { signal });
+        const channel = await this.#admin.channels.channel(address, { signal });
         const items = channel.stream(service, methodId(BACKUP_ENTRIES_METHOD), encodeValue(after), {
           signal,
         });
@@ -88,20 +76,6 @@ export class RepairClient {
   }
 
   close(): void {
-    for (const leader of this.#leaders.values()) leader.close();
-    this.#channels.close();
-  }
-
-  #call(part: string, method: string, payload: Uint8Array): Promise<Uint8Array> {
-    const leader =
-      this.#leaders.get(part) ??
-      new LeaderClient({
-        channels: this.#channels,
-        service: serviceId(groupServiceName(part)),
-        clock: systemClock,
-        waits: new PendingWaits(systemClock, noopLogger),
-      });
-    this.#leaders.set(part, leader);
-    return leader.call(method, payload, this.#options);
+    this.#admin.close();
   }
 }

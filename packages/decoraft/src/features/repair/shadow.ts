@@ -3,7 +3,7 @@ import {
   getErrorMessageWithoutCode,
   rethrowFault,
   withoutQuotas,
-} from '../../../base/index.js';
+} from '../../toolkit/base/index.js';
 import {
   type Call,
   type Code,
@@ -12,21 +12,31 @@ import {
   SEMANTICS_MACHINE,
   type SessionId,
   type TimerId,
-} from '../../../protocol/index.js';
-import { entities, isEntities } from '../../api/entities.js';
-import type { StateMachine } from '../../api/machine.js';
-import { copyFormerNames } from '../../api/renamed.js';
-import type { Invocation } from '../../replica/execution/invocation.js';
-import type { CommandPosition } from '../../replica/common/position.js';
-import { toErrorOutcome } from '../../replica/common/entry-result.js';
-import { constructAsRecorded, getArguments } from '../../replica/machines/definition.js';
-import { getApplication, toDefinition } from '../../replica/machines/machine-versions.js';
-import type { RegisteredMachine } from '../../replica/machines/registration.js';
-import { listDeletedFields, migrateState } from '../../replica/machines/migration.js';
-import type { Address, NewMessage } from '../../replica/common/delivery.js';
-import { encodeMachineState, restoreMachineState } from '../../fields/machine-state.js';
-import type { EntityStore } from '../../store/entities/entity-store.js';
-import { decodeRecord, encodeRecord, type EntityTimer } from '../../store/entities/record.js';
+} from '../../toolkit/protocol/index.js';
+import { entities, isEntities } from '../../toolkit/state-machine/api/entities.js';
+import type { StateMachine } from '../../toolkit/state-machine/api/machine.js';
+import { copyFormerNames } from '../../toolkit/state-machine/api/renamed.js';
+import type { Invocation } from '../../toolkit/state-machine/replica/execution/invocation.js';
+import type { CommandPosition } from '../../toolkit/state-machine/replica/common/position.js';
+import { toErrorOutcome } from '../../toolkit/state-machine/replica/common/entry-result.js';
+import {
+  constructAsRecorded,
+  getArguments,
+} from '../../toolkit/state-machine/replica/machines/definition.js';
+import {
+  getApplication,
+  toDefinition,
+} from '../../toolkit/state-machine/replica/machines/machine-versions.js';
+import type { RegisteredMachine } from '../../toolkit/state-machine/replica/machines/registration.js';
+import { listDeletedFields, migrateState } from '../../toolkit/state-machine/replica/machines/migration.js';
+import type { Address, NewMessage } from '../../toolkit/state-machine/replica/common/delivery.js';
+import { encodeMachineState, restoreMachineState } from '../../toolkit/state-machine/fields/machine-state.js';
+import type { EntityStore } from '../../toolkit/state-machine/store/entities/entity-store.js';
+import {
+  decodeRecord,
+  encodeRecord,
+  type EntityTimer,
+} from '../../toolkit/state-machine/store/entities/record.js';
 import {
   type EntityReplica,
   findHeader,
@@ -36,8 +46,8 @@ import {
   readImage,
   scanOwner,
 } from './image.js';
-import type { Changes } from '../../transaction/changes.js';
-import { type Entries, NO_ENTRIES } from '../../replica/common/stored-entries.js';
+import type { Changes } from '../../toolkit/state-machine/transaction/changes.js';
+import { type Entries, NO_ENTRIES } from '../../toolkit/state-machine/replica/common/stored-entries.js';
 
 /** The effects of a command outside of its key, apart from events. */
 export interface Output {

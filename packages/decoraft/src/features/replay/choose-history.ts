@@ -2,7 +2,7 @@
  * One backup may hold several clusters: restored ones, and those that started again with empty disks. A wrong
  * choice would restore other data without an error, so these functions refuse instead of guessing.
  */
-import { DecoraftError } from '../base/index.js';
+import { DecoraftError } from '../../toolkit/base/index.js';
 import { describeChain, findChain, type History, type Moment } from './history.js';
 
 /** The histories of one group in a source. */

@@ -9,9 +9,9 @@
  * Entities, messages and events all travel as items, so each exists exactly once in such a cut. Only the part
  * that breaks a rule goes back, so the search ends at the latest consistent cut.
  */
-import { DecoraftError } from '../base/index.js';
-import { DEFAULT_GROUP, isChildGroup } from '../protocol/index.js';
-import type { Link } from '../state-machine/features/split/index.js';
+import { DecoraftError } from '../../toolkit/base/index.js';
+import { DEFAULT_GROUP, isChildGroup } from '../../toolkit/protocol/index.js';
+import type { Link } from '../split/index.js';
 import { formatTime, type Position } from './history.js';
 
 /** The relations of a group to other groups, after one entry. */

@@ -1,12 +1,12 @@
-import { DecoraftError } from '../base/index.js';
+import { DecoraftError } from '../../toolkit/base/index.js';
 import {
   decodeTimestampedProposal,
   INDEX_PART,
   isChildGroup,
   isTableIndexPart,
   type MachineId,
-} from '../protocol/index.js';
-import { toActivatedOperations } from '../state-machine/index.js';
+} from '../../toolkit/protocol/index.js';
+import { toActivatedOperations } from '../../toolkit/state-machine/index.js';
 import { type Chain, findStart } from './history.js';
 import type { Replay } from './replay.js';
 

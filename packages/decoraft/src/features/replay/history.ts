@@ -1,6 +1,6 @@
-import { advanceLogTime } from '../archive/index.js';
-import { DecoraftError } from '../base/index.js';
-import type { Entry } from '../raft/index.js';
+import { DecoraftError } from '../../toolkit/base/index.js';
+import { advanceLogTime } from '../../toolkit/host/index.js';
+import type { Entry } from '../../toolkit/raft/index.js';
 
 /** The state of a group after one entry. */
 export interface Mark {

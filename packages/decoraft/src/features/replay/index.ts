@@ -8,20 +8,19 @@
  * - `sources.ts`: presents archives and data directories as histories.
  * - `choose-history.ts`: tells apart the clusters that share a backup.
  * - `replay.ts`: applies a history, and compares the state with the cluster's; uses `recorded-hashes.ts`.
- * - `corrected-replay.ts`: runs a history through a release that was not active; `find-switch.ts` finds its
- *   start.
+ * - `find-switch.ts`: finds the entry at which a release became active.
  * - `cut.ts`: finds states of the parts of a split group that fit together; `relations.ts` reads them.
  * - `plan-restore.ts`: chooses the state and the new index of each group.
  * - `restore.ts`: writes a state as the first node of a new cluster.
- * - `dump/`: writes a state as tables for other programs. Start with `dump.ts`.
  * - `survivor.ts`: tells whether the parts in a data directory can continue as they are.
- * - `machines.ts`: the code of each group. `program.ts` takes it from the user's program.
+ * - `machines.ts`: the code of each group. `node/program.ts` takes it from the user's program.
  *
  * Not supported: stopping within an entry. No replica ever stores a state between two of its commands.
+ *
+ * Builds on `backup`, `membership`, `pauses`, `placement` and `split`.
  */
-export type { DescribedCall, KeyDifference, OutputDifference } from '../state-machine/index.js';
 export { assertSnapshots } from './choose-history.js';
-export type { CandidateCode, CorrectedReplay, Span } from './corrected-replay.js';
+export type { Relations } from './cut.js';
 export { findSwitch, type MachineRelease } from './find-switch.js';
 export {
   assertComplete,
@@ -29,17 +28,23 @@ export {
   findChain,
   findStart,
   formatTime,
+  getEnd,
   type History,
   locate,
   type Position,
   type Start,
 } from './history.js';
-export { findMachines, type GroupMachines, type NodeMachines } from './machines.js';
-export { selectAll } from './plan-restore.js';
-export { assertNotReplaying, interceptStartNode, offerProgram, type Program, toProgram } from './program.js';
-export { findTable, readHead } from './relations.js';
 export {
-  countBytes,
+  findMachines,
+  type GroupMachines,
+  hasPlacement,
+  type NodeCode,
+  type NodeMachines,
+} from './machines.js';
+export { fitTogether, selectAll } from './plan-restore.js';
+export { createLocalSupervisor } from './read-ahead.js';
+export { readHead, type WithReplay } from './relations.js';
+export {
   Replay,
   type ReplayedCommand,
   type ReplayedEntry,
@@ -47,7 +52,7 @@ export {
   type ReplayProgress,
 } from './replay.js';
 export {
-  restoreBackup,
+  restore,
   type RestoredGroup,
   type RestoreOptions,
   type RestoreProgress,
@@ -55,22 +60,6 @@ export {
 } from './restore.js';
 export { openSource, select, type Selection, type Source } from './sources.js';
 export { findMisfit } from './survivor.js';
-export { hasErasures, type RestoredErasures } from './erase-again.js';
-export type { CopyOptions } from './dump/cluster-copy.js';
-export { type DumpOptions, type DumpResult, TIMERS, TIMERS_TABLE } from './dump/dump.js';
-export {
-  type Cells,
-  COLUMN,
-  type ColumnType,
-  getColumnType,
-  Layout,
-  readCell,
-  type ReadValue,
-} from './dump/layout.js';
-export type { ImportMigration } from './dump/migration.js';
-export type { ImportDestination } from './dump/rehearsal.js';
-export { isMissing, type TableDescription, toUniqueName } from './dump/tables.js';
-export { DeclaredType, findTag, readJson } from './dump/values.js';
 // The command line copies the states that it compares and prints, and checks and encodes those that it imports.
 export {
   checkImportedData,
@@ -79,4 +68,5 @@ export {
   encodeImportedData,
   hashImportedPart,
   toActivatedOperations,
-} from '../state-machine/index.js';
+} from '../../toolkit/state-machine/index.js';
+export { openRepeater, type Repeater, type ToolParts } from './tools.js';

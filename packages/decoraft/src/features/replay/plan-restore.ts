@@ -1,7 +1,7 @@
-import { DecoraftError, getErrorMessageWithoutCode, hasCode, type Random } from '../base/index.js';
-import { chooseRestoredIndex } from '../host/index.js';
+import { DecoraftError, getErrorMessageWithoutCode, hasCode, type Random } from '../../toolkit/base/index.js';
+import { chooseRestoredIndex } from '../../toolkit/host/index.js';
 import { INDEX_JUMP } from '../placement/index.js';
-import { DEFAULT_GROUP, getPartNumber, getRootGroup, isChildGroup } from '../protocol/index.js';
+import { DEFAULT_GROUP, getPartNumber, getRootGroup, isChildGroup } from '../../toolkit/protocol/index.js';
 import { type ChosenHistory, findRelatedHistory } from './choose-history.js';
 import { createMisfitError, type CutState, findCut } from './cut.js';
 import { findChain, formatTime, getEnd, type History, locate, type Mark, type Position } from './history.js';

@@ -1,8 +1,8 @@
-import { type CallPosition, DecoraftError, noopLogger } from '../base/index.js';
-import { type DigestCheck, runDecided, Settlement } from '../host/index.js';
-import { describeFault } from '../protocol/index.js';
-import type { Entry } from '../raft/index.js';
-import { openProcessSandbox } from '../sandbox/index.js';
+import { type CallPosition, DecoraftError, noopLogger } from '../../toolkit/base/index.js';
+import { type DigestCheck, runDecided, Settlement } from '../../toolkit/host/index.js';
+import { describeFault } from '../../toolkit/protocol/index.js';
+import type { Entry } from '../../toolkit/raft/index.js';
+import { openProcessSandbox } from '../../toolkit/sandbox/index.js';
 import {
   CallFailed,
   type CallSupervisor,
@@ -10,7 +10,7 @@ import {
   type LoggedResult,
   runAlone,
   type UserCall,
-} from '../state-machine/index.js';
+} from '../../toolkit/state-machine/index.js';
 import type { Chain } from './history.js';
 
 /** The time limit of the last calls of a chain. Generous, because the cluster's setting is not known here. */

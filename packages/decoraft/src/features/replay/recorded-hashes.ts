@@ -1,4 +1,4 @@
-import type { MachineHash, StateHashesProposal } from '../protocol/index.js';
+import type { MachineHash, StateHashesProposal } from '../../toolkit/protocol/index.js';
 
 /** Like the nodes, a replay forgets older checks. */
 const MAX_CHECKS = 16;

@@ -1,9 +1,8 @@
 /** Reads the input of `cut.ts` from a history. */
-import { readNodeSnapshot } from '../host/index.js';
-import { PLACEMENT_NAME, type PlacementTable } from '../placement/index.js';
-import { machineId } from '../protocol/index.js';
-import { readSnapshotHead } from '../state-machine/index.js';
-import { readSplitState, type SplitState } from '../state-machine/features/split/index.js';
+import { readNodeSnapshot } from '../../toolkit/host/index.js';
+import { findTable, PLACEMENT_NAME } from '../placement/index.js';
+import { readSnapshotHead } from '../../toolkit/state-machine/index.js';
+import { readSplitState, Split, type SplitState } from '../split/index.js';
 import type { Relations } from './cut.js';
 import type { Chain, History, Position, Start } from './history.js';
 import type { Replay } from './replay.js';
@@ -37,7 +36,8 @@ async function trace(replay: Replay, chain: Chain, start: Start, last: number): 
   let lastChange = -1;
   let parents = new Map<string, string>();
   function record(): void {
-    const { appliedIndex: index, split, time } = replay.replica;
+    const { appliedIndex: index, time } = replay.replica;
+    const split = replay.replica.get(Split);
     const table = findTable(replay);
     if (table && table.changeCount() !== lastChange) {
       lastChange = table.changeCount();
@@ -62,11 +62,6 @@ export function toRelations(state?: SplitState): Relations {
   const { lastNumber = 0, links = [] } = state ?? {};
   const numbers = links.map(({ confirmed, group, lane, received }) => ({ group, lane, received, confirmed }));
   return { isReady: !state?.isImporting, lastNumber, links: numbers };
-}
-
-/** Returns the instance that holds the table. While an earlier release is active, it is of that release's class. */
-export function findTable({ replica }: Pick<Replay, 'replica'>): PlacementTable | undefined {
-  return replica.machines.find(machineId(PLACEMENT_NAME))?.active.instance as PlacementTable | undefined;
 }
 
 /** Reads the beginning of a snapshot, which needs no machines. */

@@ -7,26 +7,26 @@ import {
   getErrorMessageWithoutCode,
   hasCode,
   noopLogger,
-} from '../base/index.js';
-import { DigestCheck, readNodeSnapshot } from '../host/index.js';
+} from '../../toolkit/base/index.js';
+import { DigestCheck, readNodeSnapshot } from '../../toolkit/host/index.js';
 import { MEMBER_REGISTRY_NAME, MemberRegistry } from '../membership/server/index.js';
-import { localProject } from '../project/index.js';
+import { localProject } from '../../toolkit/project/index.js';
 import {
   type Call,
   CONFIGURATION_MACHINE,
   decodeTimestampedProposal,
   describeDifferingCalls,
+  type EntityAddress,
   type MachineHash,
   type MachineId,
   machineId,
   MASTER_MACHINE,
   type OperationId,
   type Outcome,
-  type RepairProposal,
   RESUME,
-} from '../protocol/index.js';
-import type { Entry } from '../raft/index.js';
-import { decodeValue, encodeValue } from '../rpc/index.js';
+} from '../../toolkit/protocol/index.js';
+import type { Entry } from '../../toolkit/raft/index.js';
+import { decodeValue, encodeValue } from '../../toolkit/rpc/index.js';
 import {
   type CommandListener,
   type CommandPosition,
@@ -36,14 +36,17 @@ import {
   Replica,
   type ReplicaOptions,
   type StateCheckDue,
-} from '../state-machine/index.js';
-import { nodeDisk, RowDirectory } from '../storage/index.js';
+} from '../../toolkit/state-machine/index.js';
+import type { FeatureClass } from '../../toolkit/state-machine/replica.js';
+import { nodeDisk, RowDirectory } from '../../toolkit/storage/index.js';
+import { countBytes } from '../backup/index.js';
 import type { Chain, Start } from './history.js';
 import type { GroupMachines } from './machines.js';
 import { ReadAhead } from './read-ahead.js';
 import { type Comparison, RecordedHashes } from './recorded-hashes.js';
 
 export interface ReplayOptions extends GroupMachines, Pick<ReplicaOptions, 'cache'> {
+  readonly features: readonly FeatureClass[];
   readonly chain: Chain;
   /** A new directory for rows. The caller removes it after {@link Replay.close}. */
   readonly scratchDirectory: string;
@@ -98,8 +101,6 @@ export class Replay {
   afterCommand: CommandListener | undefined;
   /** See `NestedChangeListener`. Called within the user's code, so it may only read the instance and its tables. */
   beforeNestedChange: ReplicaOptions['beforeNestedChange'];
-  /** Receives each repair that has replaced its entity. Must not throw. */
-  afterRepair: ((repair: RepairProposal) => void) | undefined;
   /** Called when an operator has changed an instance or its pending work. */
   afterIntervention: ReplicaOptions['onIntervention'];
   /** The number of comparisons with the cluster's hashes. */
@@ -146,6 +147,8 @@ export class Replay {
     this.#rows = new RowDirectory({ disk: nodeDisk, directory, logger: noopLogger, onDiskFull });
     this.replica = new Replica(CODEC, {
       project: localProject,
+      features: options.features,
+      onReplaced: (entity) => this.#commands?.push(this.#describeRepair(entity)),
       ...(options.cache && { cache: options.cache }),
       beforeChange: (machine, key) => this.beforeChange?.(machine, key),
       beforeNestedChange: (entity) => this.beforeNestedChange?.(entity),
@@ -157,10 +160,6 @@ export class Replay {
         this.afterCommand?.(call, position, outcome, hadObstacle);
       },
     });
-    this.replica.repairs.onRepaired = (repair) => {
-      this.#commands?.push(this.#describeRepair(repair));
-      this.afterRepair?.(repair);
-    };
   }
 
   /**
@@ -372,7 +371,11 @@ export class Replay {
     return { index, time, cause, session, principal, name, outcome, readArgs, readResult };
   }
 
-  #describeRepair({ key, machine, operator }: RepairProposal): ReplayedCommand {
+  #describeRepair({
+    key,
+    machine,
+    operator,
+  }: EntityAddress & { readonly operator: string }): ReplayedCommand {
     const { machines, principal, time, visibleIndex: index } = this.replica;
     return {
       index,
@@ -404,19 +407,4 @@ async function collect(chunks: AsyncIterable<Uint8Array>): Promise<readonly Uint
   const all: Uint8Array[] = [];
   for await (const chunk of chunks) all.push(chunk);
   return all;
-}
-
-/** Passes chunks on, reports their total size so far, and throws the signal's reason. */
-export async function* countBytes(
-  chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
-  onRead?: (bytes: number) => void,
-  signal?: AbortSignal,
-): AsyncGenerator<Uint8Array> {
-  let bytes = 0;
-  for await (const chunk of chunks) {
-    yield chunk;
-    bytes += chunk.length;
-    onRead?.(bytes);
-    signal?.throwIfAborted();
-  }
 }

@@ -1,21 +1,22 @@
-import { DecoraftError, type Random, systemRandom } from '../base/index.js';
+import { DecoraftError, type Random, systemRandom } from '../../toolkit/base/index.js';
 import {
   BOOTSTRAP_TERM,
   createRestoredClusterId,
   createRestoredSnapshot,
   readNodeSnapshot,
-} from '../host/index.js';
-import type { PlacementTable } from '../placement/index.js';
+} from '../../toolkit/host/index.js';
+import { findTable, type PlacementTable } from '../placement/index.js';
 import {
   DEFAULT_GROUP,
   getRootGroup,
   getSuccessorPrefix,
   isChildGroup,
   memberRecord,
-} from '../protocol/index.js';
-import { createConfiguration, nodeId, toIndex, toTerm } from '../raft/index.js';
-import { verifySnapshot } from '../state-machine/index.js';
-import { createChildSnapshot } from '../state-machine/features/split/index.js';
+} from '../../toolkit/protocol/index.js';
+import { createConfiguration, nodeId, toIndex, toTerm } from '../../toolkit/raft/index.js';
+import { verifySnapshot } from '../../toolkit/state-machine/index.js';
+import type { ReplicaSnapshotHeader } from '../../toolkit/state-machine/replica/snapshot/replica-snapshot.js';
+import { createChildSnapshot } from '../split/index.js';
 import {
   assertDirectoryIsUnused,
   beginWithSnapshot,
@@ -26,15 +27,17 @@ import {
   MIN_SEGMENT_BYTES,
   nodeDisk,
   type ObjectStore,
-} from '../storage/index.js';
+} from '../../toolkit/storage/index.js';
+import { countBytes } from '../backup/index.js';
+import { pauseSnapshot } from '../pauses/index.js';
 import type { CutState } from './cut.js';
-import { ErasureRepeater, type RestoredErasures } from './erase-again.js';
 import { findStart } from './history.js';
-import { findMachines, hasPlacement, type NodeMachines } from './machines.js';
+import { findMachines, hasPlacement, type NodeCode, type NodeMachines } from './machines.js';
 import { chooseIndexes, fitTogether, selectAll } from './plan-restore.js';
-import { findTable, readHead, toRelations, type WithReplay } from './relations.js';
-import { countBytes, Replay } from './replay.js';
+import { readHead, toRelations, type WithReplay } from './relations.js';
+import { Replay } from './replay.js';
 import { openSource, type Selection, type SourceOptions } from './sources.js';
+import { openRepeater, type Repeater, type RestoredErasures, type ToolParts } from './tools.js';
 
 /** The machines are needed unless a snapshot has exactly the chosen state, and no placement table. */
 export interface RestoreOptions extends Selection, SourceOptions, NodeMachines {
@@ -48,7 +51,7 @@ export interface RestoreOptions extends Selection, SourceOptions, NodeMachines {
   /** Groups to leave out with all their parts, such as those created after the moment. They start empty. */
   readonly skip?: readonly string[] | undefined;
   /**
-   * Pauses the timers, messages and runs of all machines, until `ClusterAdmin.resume` or `decoraft machine resume`.
+   * Pauses the timers, messages and runs of all machines, until `decoraft machine resume`.
    */
   readonly paused?: boolean | undefined;
   /**
@@ -101,30 +104,8 @@ export interface RestoredGroup {
   readonly setback?: { readonly group: string; readonly fromMs: number };
 }
 
-/**
- * Creates the first node of a NEW cluster from a backup, with all its groups, one member and a new cluster
- * ID. Start it as usual; others join it with empty disks. The old cluster is not changed, and the two
- * clusters ignore each other's members.
- *
- * Restores the state `at` a log time, `before` an entry, or the latest. Other groups than that of the entry
- * are restored to just before its time. The parts of a split group then go back to the latest states that fit
- * together, so that no entity, message or event between them is lost or repeated.
- *
- * Sessions are not restored. The log of the new cluster starts beyond every index that the old one can reach.
- * A client of the old cluster that reaches the new one, even at the same address, receives `SessionExpired`
- * for every request in its session. So no command is executed by both clusters, and no subscription continues
- * with a gap. Its queries are answered from the restored state.
- *
- * The directory is created completely and flushed, or not at all.
- *
- * @throws DecoraftError `InvalidArgument` if the directory is not empty, `from` is not a backup, machines are
- *   missing, or several clusters could be meant; `NotFound` if the backup does not include the moment or
- *   a group, or has no states of the parts of a split group that fit together;
- *   `SchemaMismatch` if the machines cannot replay it, or reach another state than the cluster; `Corrupted`
- *   for a damaged backup, `Unauthenticated` for a wrong key, `Unimplemented` for a backup in another format;
- *   `DiskFull`, `PermissionDenied`, `DiskFailed`, `Unavailable`; the signal's reason.
- */
-export async function restoreBackup(options: RestoreOptions): Promise<RestoreResult> {
+/** See `restoreBackup`. */
+export async function restore(options: RestoreOptions & NodeCode): Promise<RestoreResult> {
   const {
     directory,
     from,
@@ -152,7 +133,7 @@ export async function restoreBackup(options: RestoreOptions): Promise<RestoreRes
     const clusterId = prefix + createRestoredClusterId(history.id, random);
     const groups: RestoredGroup[] = [];
     const recorder = options.erasures === undefined ? undefined : await openSource(options.erasures, options);
-    const repeater = await ErasureRepeater.open(source, recorder, position.timeMs);
+    const repeater = await openRepeater(options.parts, source, recorder, position.timeMs);
     await makeDirectory(directory, METADATA_FILE, async (temporary) => {
       const withReplay = prepareReplays(`${temporary}/scratch`, options);
       const cut: Cut =
@@ -183,7 +164,7 @@ function assertSkippable(group: string, selected: string): void {
   if (group === getRootGroup(selected)) throw refuse('--group selects it; select another group');
 }
 
-function prepareReplays(scratchDirectory: string, options: RestoreOptions): WithReplay {
+function prepareReplays(scratchDirectory: string, options: RestoreOptions & NodeCode): WithReplay {
   const { ignoresHashes, onProgress, signal } = options;
   return async (chain, work) => {
     const replay = await Replay.open({
@@ -206,8 +187,9 @@ function prepareReplays(scratchDirectory: string, options: RestoreOptions): With
 type Cut = ReadonlyMap<string, CutState>;
 
 interface Restore extends RestoreOptions {
+  readonly parts: ToolParts;
   readonly cut: Cut;
-  readonly repeater: ErasureRepeater;
+  readonly repeater: Repeater;
   readonly withReplay: WithReplay;
 }
 
@@ -278,7 +260,7 @@ async function writeGroup(
   group: string,
   state: State,
   target: Target,
-  options: RestoreOptions,
+  options: RestoreOptions & NodeCode,
 ): Promise<void> {
   const { address, id, onProgress, paused: isPaused = false, signal } = options;
   // The node chooses the size of its further segments.
@@ -286,8 +268,14 @@ async function writeGroup(
   const log = await storage.open({ nodeId: nodeId(id) });
   try {
     const member = { ...memberRecord({ id, address }), disk: log.diskId };
+    const convertHead = (head: ReplicaSnapshotHeader) =>
+      isPaused ? pauseSnapshot(head, target.clusterId) : head;
     const read = (onRead?: (bytes: number) => void): AsyncIterable<Uint8Array> =>
-      countBytes(createRestoredSnapshot(state.read(), { ...target, member }, { isPaused }), onRead, signal);
+      countBytes(
+        createRestoredSnapshot(state.read(), { ...target, member }, options.parts.features, convertHead),
+        onRead,
+        signal,
+      );
     const index = toIndex(target.index);
     const term = toTerm(state.term);
     const metadata = { index, term, configuration: createConfiguration({ voters: [nodeId(id)] }) };

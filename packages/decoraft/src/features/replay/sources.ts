@@ -1,19 +1,9 @@
 import { pathToFileURL } from 'node:url';
-import {
-  advanceLogTime,
-  assertLocation,
-  type Catalog,
-  type ErasureRecords,
-  isUnreadable,
-  isUrl,
-  openArchive,
-  readCatalog,
-} from '../archive/index.js';
-import { DecoraftError } from '../base/index.js';
-import { readNodeSnapshot, readStoredCluster } from '../host/index.js';
-import { decodeMembershipSnapshot, DEFAULT_GROUP, getRootGroup } from '../protocol/index.js';
-import { type Entry, type LogReader, toIndex } from '../raft/index.js';
-import { readSnapshotHead } from '../state-machine/index.js';
+import { DecoraftError } from '../../toolkit/base/index.js';
+import { advanceLogTime, readNodeSnapshot, readStoredCluster } from '../../toolkit/host/index.js';
+import { decodeMembershipSnapshot, DEFAULT_GROUP, getRootGroup } from '../../toolkit/protocol/index.js';
+import { type Entry, type LogReader, toIndex } from '../../toolkit/raft/index.js';
+import { readSnapshotHead } from '../../toolkit/state-machine/index.js';
 import {
   assertKnownFormat,
   getGroupDirectory,
@@ -21,7 +11,16 @@ import {
   listStoredGroups,
   type ObjectStore,
   readLog,
-} from '../storage/index.js';
+} from '../../toolkit/storage/index.js';
+import {
+  assertLocation,
+  type Catalog,
+  type ErasureRecords,
+  isUnreadable,
+  isUrl,
+  openArchive,
+  readCatalog,
+} from '../backup/index.js';
 import { assertSnapshots, chooseHistory, type ChosenHistory, type GroupHistories } from './choose-history.js';
 import {
   type Chain,

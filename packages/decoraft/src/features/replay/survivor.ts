@@ -1,4 +1,4 @@
-import { decodeTimestampedProposal, type Lane } from '../protocol/index.js';
+import { decodeTimestampedProposal, isSplitProposal, type Lane } from '../../toolkit/protocol/index.js';
 import { findLagging, type Relations } from './cut.js';
 import type { Chain } from './history.js';
 import { readHead, toRelations } from './relations.js';
@@ -36,10 +36,11 @@ async function estimateEnd(chain: Chain): Promise<Relations> {
     for (const { data, kind } of entries) {
       if (kind !== 'normal' || data.length === 0) continue;
       const { proposal } = decodeTimestampedProposal(data);
-      if (proposal.kind === 'split') getLink(proposal.group, 'state');
-      if (proposal.kind !== 'deliver' && proposal.kind !== 'delivered') continue;
+      if (!isSplitProposal(proposal)) continue;
+      if (proposal.kind === 'split.start') getLink(proposal.group, 'state');
+      if (proposal.kind === 'split.start') continue;
       const link = getLink(proposal.group, proposal.lane);
-      if (proposal.kind === 'delivered') link.confirmed = Math.max(link.confirmed, proposal.through);
+      if (proposal.kind === 'split.confirm') link.confirmed = Math.max(link.confirmed, proposal.through);
       else link.received = Math.max(link.received, proposal.parts.at(-1)?.number ?? 0);
     }
   }

@@ -7,6 +7,8 @@
  * 1. `ring.ts`: maps keys to owners, as a pure function of members and weights.
  * 2. `live-ring.ts`: a ring that follows the membership and weights.
  * 3. `weights/`: the machine that stores weights. Nodes import it from `#sharding/server`.
+ *
+ * Builds on `membership`.
  */
 export {
   countSlots,

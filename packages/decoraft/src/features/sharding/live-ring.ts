@@ -1,5 +1,5 @@
-import { DecoraftError, is, Listeners, parseOptions, type StopListening } from '../base/index.js';
-import { type Cluster, Ending } from '../client/index.js';
+import { DecoraftError, is, Listeners, parseOptions, type StopListening } from '../../toolkit/base/index.js';
+import { type Cluster, Ending } from '../../toolkit/client/index.js';
 import { Observer } from '../membership/index.js';
 import { checkRange, getMovedRanges, getSlot, HashRing, type MovedRange, type SlotRange } from './ring.js';
 import { WeightsWatcher, withWeights } from './weights/weights.js';

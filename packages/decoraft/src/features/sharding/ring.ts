@@ -1,4 +1,4 @@
-import { compareText, DecoraftError, hash128, stableHash } from '../base/index.js';
+import { compareText, DecoraftError, hash128, stableHash } from '../../toolkit/base/index.js';
 
 /** A member with its hash for the draws. */
 export interface RendezvousNode {

@@ -16,15 +16,15 @@
  * Reports take the lane `state`, where no message delays them. None returns to its sender,
  * so in a tree none can keep itself alive.
  */
-import { ByteReader, ByteWriter, getUser, Ledger, type LoggedPrincipal } from '../../../base/index.js';
-import { readMany, readPrincipal, writePrincipal } from '../../../protocol/index.js';
-import { DEBT_HOLDINGS, type DebtHolding } from '../../replica/execution/debts.js';
-import { type Message, weighCall } from '../../replica/common/delivery.js';
-import type { Feature, UserBacklogs } from '../../replica/registry/seams.js';
-import type { Section } from '../../replica/common/sections.js';
+import { ByteReader, ByteWriter, getUser, Ledger, type LoggedPrincipal } from '../../toolkit/base/index.js';
+import { readMany, readPrincipal, writePrincipal } from '../../toolkit/protocol/index.js';
+import type { Replica } from '../../toolkit/state-machine/index.js';
+import { DEBT_HOLDINGS, type DebtHolding } from '../../toolkit/state-machine/replica/execution/debts.js';
+import { type Message, weighCall } from '../../toolkit/state-machine/replica/common/delivery.js';
+import type { ReplicaFeature, UserBacklogs } from '../../toolkit/state-machine/replica/registry/seams.js';
+import type { Section } from '../../toolkit/state-machine/replica/common/sections.js';
 import type { BacklogItem } from './items.js';
 import type { SplitGroup } from './split-group.js';
-import type { SplittableReplica } from './splittable-replica.js';
 
 /** `BacklogItem.exhausted` by subject, without zeros. */
 type Reports = Map<string, number>;
@@ -53,9 +53,9 @@ interface BacklogState {
   stamp: string;
 }
 
-export class Backlogs implements Feature, UserBacklogs {
+export class Backlogs implements ReplicaFeature, UserBacklogs {
   readonly section: Section = {
-    name: 'backlogs',
+    name: 'split.backlogs',
     save: () => {
       const { neighbours, stamp, watched } = this.#state;
       return watched.size + neighbours.size > 0 || stamp !== '' ? { head: encode(this.#state) } : undefined;
@@ -67,11 +67,11 @@ export class Backlogs implements Feature, UserBacklogs {
     // A restore keeps the queues, so each neighbour still receives every report.
     convertForRestore: (head) => encode({ ...decode(head), dueMs: 0 }),
   };
-  readonly #replica: SplittableReplica;
+  readonly #replica: Replica;
   readonly #split: SplitGroup;
   #state = createState();
 
-  constructor(replica: SplittableReplica, split: SplitGroup) {
+  constructor(replica: Replica, split: SplitGroup) {
     this.#replica = replica;
     this.#split = split;
   }

@@ -1,11 +1,13 @@
-import { concatBytes, DecoraftError, NO_BYTES } from '../../../base/index.js';
+import { concatBytes, DecoraftError, NO_BYTES } from '../../toolkit/base/index.js';
 import {
+  canonicalDecode,
   type DeliveredProposal,
   type DeliverProposal,
   type ItemPart,
   type Receipt,
   type SplitProposal,
-} from '../../../protocol/index.js';
+} from '../../toolkit/protocol/index.js';
+import type { Replica } from '../../toolkit/state-machine/index.js';
 import { Backlogs } from './backlogs.js';
 import type { Item } from './items.js';
 import { MessageRouter } from './messages.js';
@@ -13,7 +15,6 @@ import { RootState } from './root.js';
 import { Splitter } from './split.js';
 import type { SplitGroup } from './split-group.js';
 import type { Link } from './split-state.js';
-import type { SplittableReplica } from './splittable-replica.js';
 import { JointSwitch } from './joint-switch.js';
 
 /** Applies the entries through which a group exchanges items with its parent and its children. */
@@ -23,10 +24,10 @@ export class SplitExchange {
   readonly messages: MessageRouter;
   readonly root: RootState;
   readonly splitter: Splitter;
-  readonly #replica: SplittableReplica;
+  readonly #replica: Replica;
   readonly #split: SplitGroup;
 
-  constructor(replica: SplittableReplica, split: SplitGroup) {
+  constructor(replica: Replica, split: SplitGroup) {
     this.#replica = replica;
     this.#split = split;
     this.backlogs = new Backlogs(replica, split);
@@ -38,25 +39,26 @@ export class SplitExchange {
 
   /** @returns The encoded result: a {@link Receipt} for a delivery. */
   apply(proposal: SplitProposal, timeMs: number): Uint8Array {
-    if (proposal.kind === 'deliver') return this.#replica.codec.encode(this.#receive(proposal));
-    if (proposal.kind === 'split') this.splitter.start(proposal.group, proposal.from);
+    if (proposal.kind === 'split.deliver') return this.#replica.codec.encode(this.#receive(proposal));
+    if (proposal.kind === 'split.start') this.splitter.start(proposal.group, proposal.from);
     else this.#confirm(proposal, timeMs);
     return NO_BYTES;
   }
 
   /** Every delivery starts with the first unconfirmed part, so it repeats parts, but never skips one. */
   #receive({ group, lane, parts }: DeliverProposal): Receipt {
-    const { codec } = this.#replica;
     if (group !== this.#split.state.parent && !this.#split.children.some((child) => child.group === group))
       throw new DecoraftError('InvalidArgument', `${group} is neither the parent nor a child of this group`);
     const link = this.#split.getLink(group, lane);
     // The earlier messages for the same entities come with the hand-over.
     let waitsFor = this.#split.isReady || lane === 'state' ? undefined : 'the end of its split';
-    for (const part of waitsFor === undefined ? parts : []) {
+    // The bytes of a part are a view of its entry, which the state must not retain.
+    const copies = parts.map((part) => ({ ...part, bytes: new Uint8Array(part.bytes) }));
+    for (const part of waitsFor === undefined ? copies : []) {
       if (part.number <= link.received) continue;
       const joined = join(link, part);
       if (part.isLast && joined.length > 0)
-        waitsFor = this.#take(codec.decode(concatBytes(joined.map(({ bytes }) => bytes))) as Item, group);
+        waitsFor = this.#take(canonicalDecode(concatBytes(joined.map(({ bytes }) => bytes))) as Item, group);
       if (waitsFor !== undefined) break;
       link.incomplete = part.isLast ? [] : joined;
       link.received = part.number;

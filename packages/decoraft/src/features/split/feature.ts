@@ -1,28 +1,39 @@
-import { createRefusal, type RowKey } from '../../../base/index.js';
+import { areEqualBytes, createRefusal, type RowKey } from '../../toolkit/base/index.js';
 import {
+  canonicalEncode,
   hashBehaviour,
   type MachineDefinition,
   type MachineId,
   type SessionId,
   type SplitProposal,
-} from '../../../protocol/index.js';
-import type { Message, RangeMessage } from '../../replica/common/delivery.js';
-import type { EventSink } from '../../replica/events/event-sink.js';
-import { type ActivatedOperations, getApplication } from '../../replica/machines/machine-versions.js';
-import type { EntryHandlers, Feature, Ownership } from '../../replica/registry/seams.js';
-import type { Session } from '../../replica/sessions/sessions.js';
+} from '../../toolkit/protocol/index.js';
+import type { Replica } from '../../toolkit/state-machine/index.js';
+import type { Message, RangeMessage } from '../../toolkit/state-machine/replica/common/delivery.js';
+import type { EventSink } from '../../toolkit/state-machine/replica/events/event-sink.js';
+import {
+  type ActivatedOperations,
+  getApplication,
+} from '../../toolkit/state-machine/replica/machines/machine-versions.js';
+import type {
+  EntryHandlers,
+  ReplicaFeature,
+  Ownership,
+} from '../../toolkit/state-machine/replica/registry/seams.js';
+import type { Session } from '../../toolkit/state-machine/replica/sessions/sessions.js';
 import type { Backlogs } from './backlogs.js';
 import { SplitExchange } from './exchange.js';
 import { SplitGroup } from './split-group.js';
 import { createSplitSection } from './split-section.js';
-import type { SplittableReplica } from './splittable-replica.js';
-import type { RegisteredMachine } from '../../replica/machines/registration.js';
-import type { StagedRelease } from '../../replica/machines/staged-releases.js';
+import type { RegisteredMachine } from '../../toolkit/state-machine/replica/machines/registration.js';
+import type { StagedRelease } from '../../toolkit/state-machine/replica/machines/staged-releases.js';
 
 /** Attaches a split to the seams of a replica. See `split.ts` for the overview. */
-export class Split extends SplitGroup implements Feature, Ownership {
+export class Split extends SplitGroup implements ReplicaFeature, Ownership {
+  static readonly feature = 'split';
+
   readonly backlogs: Backlogs;
-  readonly entries: EntryHandlers;
+  readonly parts: readonly ReplicaFeature[];
+  readonly entries: EntryHandlers<SplitProposal>;
   readonly events: EventSink;
   readonly ownership: Ownership = this;
   readonly section = createSplitSection(
@@ -33,16 +44,17 @@ export class Split extends SplitGroup implements Feature, Ownership {
       this.#exchange.splitter.tables.restored();
     },
   );
-  readonly #replica: SplittableReplica;
+  readonly #replica: Replica;
   readonly #exchange: SplitExchange;
 
-  constructor(replica: SplittableReplica) {
-    super(replica.codec, replica);
+  constructor(replica: Replica) {
+    super(replica);
     const apply = (proposal: SplitProposal): Uint8Array => this.#exchange.apply(proposal, replica.time);
     this.#replica = replica;
     this.#exchange = new SplitExchange(replica, this);
-    this.entries = { split: apply, deliver: apply, delivered: apply };
+    this.entries = { 'split.start': apply, 'split.deliver': apply, 'split.confirm': apply };
     this.backlogs = this.#exchange.backlogs;
+    this.parts = [this.backlogs];
     this.events = this.#exchange.root;
   }
 
@@ -126,7 +138,7 @@ export class Split extends SplitGroup implements Feature, Ownership {
       .filter((definition) => {
         const own = this.#replica.machines.findTarget(definition.machine)?.activated;
         if (this.isReady && own && own.version > definition.version) return false;
-        return JSON.stringify(own) !== JSON.stringify(definition);
+        return !areEqualBytes(canonicalEncode(own), canonicalEncode(definition));
       });
   }
 

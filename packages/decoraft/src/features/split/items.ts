@@ -1,15 +1,15 @@
 /** The items that neighbours exchange. They are encoded as MessagePack, and part of the log's format. */
-import type { Principal } from '../../../base/index.js';
+import type { Principal } from '../../toolkit/base/index.js';
 import type {
   GroupLimits,
   MachineDefinition,
   MachineId,
   SessionId,
   SlotRange,
-} from '../../../protocol/index.js';
-import type { Removal } from '../../replica/registry/machine-registry.js';
-import type { Kept } from '../keys/idempotency-keys.js';
-import type { PauseOrder } from '../pauses/pauses.js';
+} from '../../toolkit/protocol/index.js';
+import type { Removal } from '../../toolkit/state-machine/replica/registry/machine-registry.js';
+import type { Kept } from '../../toolkit/state-machine/features/keys/idempotency-keys.js';
+import type { PauseOrder } from '../pauses/index.js';
 
 export type Item = CopyItem | RootItem | MessageItem | BacklogItem | ReadyItem | EventItem;
 

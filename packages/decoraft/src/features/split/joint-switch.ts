@@ -15,19 +15,19 @@
  * the end of a freeze each begin a *round*, and a report only counts in its round. So a part that stays down causes no
  * further freeze.
  */
-import type { ActivatedOperations } from '../../replica/machines/machine-versions.js';
-import type { StagedRelease } from '../../replica/machines/staged-releases.js';
+import type { Replica } from '../../toolkit/state-machine/index.js';
+import type { ActivatedOperations } from '../../toolkit/state-machine/replica/machines/machine-versions.js';
+import type { StagedRelease } from '../../toolkit/state-machine/replica/machines/staged-releases.js';
 import type { Freeze, ReadyItem } from './items.js';
 import type { RootState } from './root.js';
 import type { SplitGroup } from './split-group.js';
-import type { SplittableReplica } from './splittable-replica.js';
 
 export class JointSwitch {
-  readonly #replica: SplittableReplica;
+  readonly #replica: Replica;
   readonly #split: SplitGroup;
   readonly #root: RootState;
 
-  constructor(replica: SplittableReplica, split: SplitGroup, root: RootState) {
+  constructor(replica: Replica, split: SplitGroup, root: RootState) {
     this.#replica = replica;
     this.#split = split;
     this.#root = root;

@@ -1,22 +1,28 @@
-import { ByteReader, ByteWriter } from '../../../base/index.js';
-import { type Call, checkArguments, type ChildGroup, hasSlot, type Lane } from '../../../protocol/index.js';
-import { isRange, type Message } from '../../replica/common/delivery.js';
-import { readMessage, writeMessage } from '../../replica/messages/message.js';
+import { ByteReader, ByteWriter } from '../../toolkit/base/index.js';
+import {
+  type Call,
+  checkArguments,
+  type ChildGroup,
+  hasSlot,
+  type Lane,
+} from '../../toolkit/protocol/index.js';
+import type { Replica } from '../../toolkit/state-machine/index.js';
+import { isRange, type Message } from '../../toolkit/state-machine/replica/common/delivery.js';
+import { readMessage, writeMessage } from '../../toolkit/state-machine/replica/messages/message.js';
 import type { Backlogs } from './backlogs.js';
 import type { MessageItem } from './items.js';
 import type { SplitGroup } from './split-group.js';
-import type { SplittableReplica } from './splittable-replica.js';
 
 /**
  * Passes messages between groups, only along the edges of the tree. The path between two entities is then
  * unique, and a split only extends it at one end: so a later message never overtakes an earlier one.
  */
 export class MessageRouter {
-  readonly #replica: SplittableReplica;
+  readonly #replica: Replica;
   readonly #split: SplitGroup;
   readonly #backlogs: Backlogs;
 
-  constructor(replica: SplittableReplica, split: SplitGroup, backlogs: Backlogs) {
+  constructor(replica: Replica, split: SplitGroup, backlogs: Backlogs) {
     this.#replica = replica;
     this.#split = split;
     this.#backlogs = backlogs;

@@ -1,25 +1,29 @@
-import { areEqualBytes, ByteReader, ByteWriter } from '../../../base/index.js';
+import { areEqualBytes, ByteReader, ByteWriter } from '../../toolkit/base/index.js';
 import {
+  canonicalDecode,
+  canonicalEncode,
   type EventPosition,
   isSystemMachine,
   type MachineId,
   readMany,
   type SessionId,
-} from '../../../protocol/index.js';
-import type { DeliveryNotice } from '../../replica/common/entry-result.js';
-import { getEventPrefix, parseEventPrefix } from '../../replica/events/event-keys.js';
-import { type EventSink, type NewEvent } from '../../replica/events/event-sink.js';
+} from '../../toolkit/protocol/index.js';
+import type { Replica } from '../../toolkit/state-machine/index.js';
+import type { DeliveryNotice } from '../../toolkit/state-machine/replica/common/entry-result.js';
+import { getEventPrefix, parseEventPrefix } from '../../toolkit/state-machine/replica/events/event-keys.js';
+import { type EventSink, type NewEvent } from '../../toolkit/state-machine/replica/events/event-sink.js';
 import {
   type ActivatedOperations,
   indexByNames,
   toActivatedOperations,
-} from '../../replica/machines/machine-versions.js';
-import type { RegisteredMachine } from '../../replica/machines/registration.js';
-import type { Session } from '../../replica/sessions/sessions.js';
-import { ShortageError } from '../../replica/common/shortage.js';
+} from '../../toolkit/state-machine/replica/machines/machine-versions.js';
+import type { RegisteredMachine } from '../../toolkit/state-machine/replica/machines/registration.js';
+import type { Session } from '../../toolkit/state-machine/replica/sessions/sessions.js';
+import { ShortageError } from '../../toolkit/state-machine/replica/common/shortage.js';
+import { NamedSubscriptions } from '../export/index.js';
+import { Pauses } from '../pauses/index.js';
 import type { EventItem, RootItem, Round, Settings, SharedSession } from './items.js';
 import type { SplitGroup } from './split-group.js';
-import type { SplittableReplica } from './splittable-replica.js';
 
 /** The name of the queue of events to the parent: see `EventSink.isFull`. */
 const TO_PARENT = 'parent';
@@ -33,7 +37,7 @@ const toShared = ({ id, principal, timeoutMs }: Session): SharedSession => [id, 
  * - Only the root has named subscriptions. Descendants send it the events that these take.
  */
 export class RootState implements EventSink {
-  readonly #replica: SplittableReplica;
+  readonly #replica: Replica;
   readonly #split: SplitGroup;
   /** In a descendant: see {@link Settings.events}. */
   #events: ReadonlyMap<string, boolean> = new Map();
@@ -48,10 +52,10 @@ export class RootState implements EventSink {
   /** Snapshots only have it in the settings, so the root must announce each change. */
   round: Round = { number: 0 };
 
-  constructor(replica: SplittableReplica, split: SplitGroup) {
+  constructor(replica: Replica, split: SplitGroup) {
     this.#replica = replica;
     this.#split = split;
-    replica.pauses.onOrder = (order) => split.sendDown({ kind: 'pauses', order });
+    replica.get(Pauses).onOrder = (order) => split.sendDown({ kind: 'pauses', order });
   }
 
   get isActive(): boolean {
@@ -76,10 +80,11 @@ export class RootState implements EventSink {
 
   /** Must be called in the root after its limits, machines or named subscriptions may have changed. */
   announceSettings(): void {
-    const { codec, commands, entities, limits, machines, named } = this.#replica;
+    const { commands, entities, limits, machines } = this.#replica;
+    const named = this.#replica.find(NamedSubscriptions);
     if (!this.#split.hasNeighbours || this.#split.isChild) return;
     const { activations } = machines;
-    const settings = codec.encode({
+    const settings = canonicalEncode({
       limits: limits.current,
       areUpgradesHeld: activations.isHeld,
       singles: activations.all
@@ -100,9 +105,9 @@ export class RootState implements EventSink {
    * Must be called in a descendant after its own code, that of the root, or the order to pause has changed.
    */
   updatePauses(): void {
-    const { entities, machines, pauses } = this.#replica;
+    const { entities, machines } = this.#replica;
     if (!this.#split.isChild) return;
-    pauses.update((id) => {
+    this.#replica.get(Pauses).update((id) => {
       const own = machines.activations.of(id);
       return own !== undefined && entities.stores.has(id) && own.behaviour !== this.behaviours?.get(id);
     });
@@ -120,33 +125,33 @@ export class RootState implements EventSink {
 
   /** Sends all settings and sessions to a child, which then follows their changes. */
   update(child: string): void {
-    const { codec, sessions } = this.#replica;
+    const { sessions } = this.#replica;
     const { settings, settingsIndex: index } = this.#split.state;
     this.#split.getLink(child).isOutdated = false;
     this.#split.send(child, { kind: 'settings', index, settings });
-    this.#split.send(child, { kind: 'pauses', order: this.#replica.pauses.order });
+    this.#split.send(child, { kind: 'pauses', order: this.#replica.get(Pauses).order });
     const writer = new ByteWriter().u32(sessions.size);
-    for (const session of sessions.all()) writer.bytes(codec.encode(toShared(session)));
+    for (const session of sessions.all()) writer.bytes(canonicalEncode(toShared(session)));
     this.#split.send(child, { kind: 'sessions', sessions: writer.finish() });
   }
 
   receiveFromParent(item: RootItem): void {
-    const { codec, limits, machines, sessions } = this.#replica;
+    const { limits, machines, sessions } = this.#replica;
     if (item.kind === 'session-ended') return sessions.end(item.id);
     if (item.kind === 'session-opened') return this.#addSession(item.session);
     if (item.kind === 'pauses') {
-      this.#replica.pauses.adopt(item.order);
+      this.#replica.get(Pauses).adopt(item.order);
       return this.updatePauses();
     }
     if (item.kind === 'sessions') {
       const reader = new ByteReader(item.sessions);
-      const all = readMany(reader, () => codec.decode(reader.bytes()) as SharedSession);
+      const all = readMany(reader, () => canonicalDecode(reader.bytes()) as SharedSession);
       const ids = new Set(all.map(([id]) => id));
       for (const { id } of Array.from(sessions.alive())) if (!ids.has(id)) sessions.end(id);
       return all.forEach((session) => this.#addSession(session));
     }
     // First, because a removal restarts a split, whose child must not receive these settings before that.
-    this.#replica.removals.follow((codec.decode(item.settings) as Settings).removals);
+    this.#replica.removals.follow((canonicalDecode(item.settings) as Settings).removals);
     this.#keepSettings(item);
     this.restored();
     const settings = this.#readSettings();
@@ -158,7 +163,8 @@ export class RootState implements EventSink {
 
   /** @returns The condition that the item waits for, if it was not taken. */
   receiveFromChild(item: EventItem): string | undefined {
-    const { commands, effects, named } = this.#replica;
+    const { commands, effects } = this.#replica;
+    const named = this.#replica.find(NamedSubscriptions);
     if (item.kind === 'event-lost') {
       if (this.#split.isChild) this.#split.send(this.#split.state.parent, item);
       else if (named) effects.addNotices(named.lose(item.prefix));
@@ -202,7 +208,7 @@ export class RootState implements EventSink {
   }
 
   #sendUp({ key, value }: NewEvent, timeMs: number): void {
-    const { codec, machines } = this.#replica;
+    const { machines } = this.#replica;
     const { parent } = this.#split.state;
     const prefix = getEventPrefix(key);
     if (!this.takes(prefix)) return;
@@ -214,7 +220,7 @@ export class RootState implements EventSink {
     // In another lane, because that of the events may be blocked.
     this.#split.send(parent, { kind: 'event-lost', prefix });
     const events = [...this.#events].filter(([other]) => other !== prefix);
-    this.#split.state.settings = new Uint8Array(codec.encode({ ...this.#readSettings(), events }));
+    this.#split.state.settings = canonicalEncode({ ...this.#readSettings(), events });
     this.#events = new Map(events);
   }
 
@@ -241,6 +247,6 @@ export class RootState implements EventSink {
   }
 
   #readSettings(): Settings {
-    return this.#replica.codec.decode(this.#split.state.settings) as Settings;
+    return canonicalDecode(this.#split.state.settings) as Settings;
   }
 }

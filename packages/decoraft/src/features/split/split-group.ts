@@ -1,6 +1,7 @@
-import { createRefusal, DecoraftError } from '../../../base/index.js';
+import { createRefusal, DecoraftError } from '../../toolkit/base/index.js';
 import {
   ALL_SLOTS,
+  canonicalEncode,
   type ChildGroup,
   compareKeys,
   createMovedError,
@@ -17,12 +18,12 @@ import {
   type SessionId,
   SLOT_COUNT,
   type SlotRange,
-} from '../../../protocol/index.js';
-import type { ValueCodec } from '../../api/machine.js';
-import type { Address, Backlog, NewMessage } from '../../replica/common/delivery.js';
-import type { MachineRegistry } from '../../replica/registry/machine-registry.js';
-import type { Ownership } from '../../replica/registry/seams.js';
-import type { LimitsSource } from '../../replica/sessions/sessions.js';
+  type SplitInfo,
+} from '../../toolkit/protocol/index.js';
+import type { Address, Backlog, NewMessage } from '../../toolkit/state-machine/replica/common/delivery.js';
+import type { MachineRegistry } from '../../toolkit/state-machine/replica/registry/machine-registry.js';
+import type { Ownership } from '../../toolkit/state-machine/replica/registry/seams.js';
+import type { LimitsSource } from '../../toolkit/state-machine/replica/sessions/sessions.js';
 import type { Item, RootItem } from './items.js';
 import { createSplitState, type Link, type SplitState } from './split-state.js';
 
@@ -47,11 +48,9 @@ export class SplitGroup implements Omit<
 > {
   /** Only `apply` and a restore may change it. */
   state: SplitState = createSplitState();
-  readonly #codec: ValueCodec;
   readonly #core: Core;
 
-  constructor(codec: ValueCodec, core: Core) {
-    this.#codec = codec;
+  constructor(core: Core) {
     this.#core = core;
   }
 
@@ -61,8 +60,22 @@ export class SplitGroup implements Omit<
     return parent !== '' || children.length > 0 || copy !== undefined;
   }
 
+  get parent(): string {
+    return this.state.parent;
+  }
+
+  describe(): Omit<SplitInfo, 'cluster' | 'index'> {
+    const { children, settingsIndex } = this.state;
+    const partitioned = this.listPartitioned();
+    return { children, settingsIndex, partitioned, queues: [this.messageProgress], links: this.linkProgress };
+  }
+
   get isChild(): boolean {
     return this.state.parent !== '';
+  }
+
+  assertRoot(action: string): void {
+    if (this.isChild) throw this.createRootError(action);
   }
 
   get isReady(): boolean {
@@ -241,7 +254,8 @@ export class SplitGroup implements Omit<
   /** Queues an item. The neighbour takes each item of a lane exactly once, and in order. */
   send(group: string, item: Item, lane?: Lane): void {
     const link = this.getLink(group, lane);
-    const encoded = this.#codec.encode(item);
+    // The bytes are state, so they must not depend on the order of properties, which a restore may change.
+    const encoded = canonicalEncode(item);
     for (let offset = 0; offset < encoded.length; offset += MAX_PART_BYTES) {
       const bytes = new Uint8Array(encoded.subarray(offset, offset + MAX_PART_BYTES));
       const isLast = offset + bytes.length === encoded.length;

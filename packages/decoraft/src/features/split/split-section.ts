@@ -1,5 +1,5 @@
 /** The state of a split in snapshots. */
-import { ByteReader, ByteWriter, concatBytes } from '../../../base/index.js';
+import { ByteReader, ByteWriter, concatBytes } from '../../toolkit/base/index.js';
 import {
   type ChildGroup,
   type Lane,
@@ -7,17 +7,21 @@ import {
   readItemParts,
   readMany,
   writeItemParts,
-} from '../../../protocol/index.js';
-import { assertUncorrupted, readSection, type Section } from '../../replica/common/sections.js';
+} from '../../toolkit/protocol/index.js';
+import {
+  assertUncorrupted,
+  readSection,
+  type Section,
+} from '../../toolkit/state-machine/replica/common/sections.js';
 import {
   EMPTY_HEAD,
   encodeHead,
   type ReplicaSnapshotHeader,
-} from '../../replica/snapshot/replica-snapshot.js';
-import { headBytes, snapshotEnd } from '../../replica/snapshot/snapshot-stream.js';
+} from '../../toolkit/state-machine/replica/snapshot/replica-snapshot.js';
+import { headBytes, snapshotEnd } from '../../toolkit/state-machine/replica/snapshot/snapshot-stream.js';
 import { type Copy, createSplitState, type Cursor, type Link, type SplitState } from './split-state.js';
 
-const NAME = 'split';
+const NAME = 'split.state';
 
 /** @param getState Returns `undefined` unless the group is split. */
 export function createSplitSection(
@@ -55,7 +59,7 @@ export function createChildSnapshot(parent: string, index: number): Uint8Array {
 
 /**
  * Prepares the state for a group that is restored from a backup. A copy starts again, and children receive the
- * settings and sessions again. The numbers continue: `replay/cut.ts` chooses states in which they fit.
+ * settings and sessions again. The numbers continue: `features/replay/cut.ts` chooses states in which they fit.
  */
 function toRestored(state: SplitState): SplitState {
   const links = state.links.map((link) => ({

@@ -1,11 +1,11 @@
-import { NO_BYTES } from '../../../base/index.js';
+import { NO_BYTES } from '../../toolkit/base/index.js';
 import {
   type ChildGroup,
   type ItemPart,
   type Lane,
   type MachineId,
   SLOT_COUNT,
-} from '../../../protocol/index.js';
+} from '../../toolkit/protocol/index.js';
 
 /** A position in the entities or rows of all machines, which are sorted by machine ID, then by key. */
 export interface Cursor {

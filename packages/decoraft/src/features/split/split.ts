@@ -15,33 +15,45 @@
  *
  * The queues stay. `messages.ts` passes messages through them, and `root.ts` sessions and settings down, and
  * the events of named subscriptions up. `exchange.ts` applies the entries. The leader's part, which only carries
- * bytes, is `server/placement/courier.ts`.
+ * bytes, is `features/placement/node/courier.ts`.
  */
-import { DecoraftError, hash128 } from '../../../base/index.js';
-import { type ChildGroup, hasSlot, type MachineId, SEMANTICS_MACHINE } from '../../../protocol/index.js';
-import { parseEventParameters, parseEventPrefix } from '../../replica/events/event-keys.js';
-import { decodeSubscriptions, encodeSubscriptions } from '../../replica/snapshot/replica-snapshot.js';
-import type { EntityStore } from '../../store/entities/entity-store.js';
+import { DecoraftError, hash128 } from '../../toolkit/base/index.js';
+import {
+  canonicalEncode,
+  type ChildGroup,
+  hasSlot,
+  type MachineId,
+  SEMANTICS_MACHINE,
+} from '../../toolkit/protocol/index.js';
+import type { Replica } from '../../toolkit/state-machine/index.js';
+import {
+  parseEventParameters,
+  parseEventPrefix,
+} from '../../toolkit/state-machine/replica/events/event-keys.js';
+import {
+  decodeSubscriptions,
+  encodeSubscriptions,
+} from '../../toolkit/state-machine/replica/snapshot/replica-snapshot.js';
+import type { EntityStore } from '../../toolkit/state-machine/store/entities/entity-store.js';
 import type { CopyItem } from './items.js';
 import type { MessageRouter } from './messages.js';
 import type { RootState } from './root.js';
 import type { SplitGroup } from './split-group.js';
 import { type Copy, type Cursor, parseChange } from './split-state.js';
-import type { SplittableReplica } from './splittable-replica.js';
 import { TableMover } from './table-mover.js';
-import type { Semantics } from '../../semantics/versions.js';
+import type { Semantics } from '../../toolkit/state-machine/semantics/versions.js';
 
 const createCursor = (): Cursor => ({ machine: 0 as MachineId, after: '' });
 
 /** Both sides of a split. */
 export class Splitter {
   readonly tables: TableMover;
-  readonly #replica: SplittableReplica;
+  readonly #replica: Replica;
   readonly #split: SplitGroup;
   readonly #messages: MessageRouter;
   readonly #root: RootState;
 
-  constructor(replica: SplittableReplica, split: SplitGroup, messages: MessageRouter, root: RootState) {
+  constructor(replica: Replica, split: SplitGroup, messages: MessageRouter, root: RootState) {
     this.#replica = replica;
     this.#split = split;
     this.#messages = messages;
@@ -59,7 +71,7 @@ export class Splitter {
     const own = machines.activations.all.filter(
       ({ machine }) => entities.stores.has(machine) || machine === SEMANTICS_MACHINE,
     );
-    return hash128(new TextEncoder().encode(JSON.stringify(own)));
+    return hash128(canonicalEncode(own));
   }
 
   /** Has no effect if the group already has that child. @throws DecoraftError `InvalidArgument` */
@@ -162,7 +174,7 @@ export class Splitter {
       state.isImporting = false;
       messages.state.lastRange = item.lastRange;
       this.#replica.advanceTime(item.timeMs);
-      this.#replica.erasures.inherit(item.erasures ?? []);
+      this.#replica.features.erased.inherit(item.erasures ?? []);
       subscriptions.restore(decodeSubscriptions(item.subscriptions));
       // A restore from a backup ends all sessions, but keeps the queues.
       for (const { id, session } of [...subscriptions.all(), ...subscriptions.allEnded()])
@@ -206,7 +218,7 @@ export class Splitter {
       if (!this.#replica.entities.stores.has(machine)) return false;
       return hasSlot(child, this.#split.getSlot(machine, parseEventParameters(key)[0] as string));
     });
-    const erasures = [...this.#replica.erasures.memory.encode()];
+    const erasures = [...this.#replica.features.erased.encode()];
     const isSwept = !this.tables.isSweeping;
     this.#split.send(child.group, {
       kind: 'hand-over',

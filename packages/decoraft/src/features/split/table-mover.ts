@@ -1,11 +1,17 @@
-import { bytesToKey, keyToBytes, type RowChange, type RowKey, type RowRange } from '../../../base/index.js';
-import { hasSlot, type MachineId, MAX_PART_BYTES, SLOT_COUNT } from '../../../protocol/index.js';
-import { readEntityKey, readOwner, toSlotRows } from '../../store/keys.js';
-import type { MachineStore } from '../../store/machine-store.js';
+import {
+  bytesToKey,
+  keyToBytes,
+  type RowChange,
+  type RowKey,
+  type RowRange,
+} from '../../toolkit/base/index.js';
+import { hasSlot, type MachineId, MAX_PART_BYTES, SLOT_COUNT } from '../../toolkit/protocol/index.js';
+import type { Replica } from '../../toolkit/state-machine/index.js';
+import { readEntityKey, readOwner, toSlotRows } from '../../toolkit/state-machine/store/keys.js';
+import type { MachineStore } from '../../toolkit/state-machine/store/machine-store.js';
 import type { CopyItem } from './items.js';
 import type { SplitGroup } from './split-group.js';
 import { type Copy, parseChange } from './split-state.js';
-import type { SplittableReplica } from './splittable-replica.js';
 
 const ALL_SLOTS = { from: 0, to: SLOT_COUNT };
 
@@ -17,7 +23,7 @@ const ALL_SLOTS = { from: 0, to: SLOT_COUNT };
  * has partitions. For such a class, the copy reads all rows, and each entity deletes its own when it is purged.
  */
 export class TableMover {
-  readonly #replica: SplittableReplica;
+  readonly #replica: Replica;
   readonly #split: SplitGroup;
   /**
    * For each machine, a range that {@link removeSome} has emptied. While a snapshot is written, deleted rows stay
@@ -25,7 +31,7 @@ export class TableMover {
    */
   readonly #emptied = new Map<MachineId, RowRange>();
 
-  constructor(replica: SplittableReplica, split: SplitGroup) {
+  constructor(replica: Replica, split: SplitGroup) {
     this.#replica = replica;
     this.#split = split;
   }

@@ -1,5 +1,5 @@
-import { compareEventPositions, type EventPosition } from '../../protocol/index.js';
-import { toIndex, type LogReader } from '../../raft/index.js';
+import { compareEventPositions, type EventPosition } from '../../toolkit/protocol/index.js';
+import { toIndex, type LogReader } from '../../toolkit/raft/index.js';
 import { describeOperation, InvariantViolated, type Operation, showValue } from './history.js';
 
 /** Log position of a command, according to its response. */

@@ -1,4 +1,4 @@
-import { InvariantViolation } from '../../base/index.js';
+import { InvariantViolation } from '../../toolkit/base/index.js';
 
 /** A point in time. `sequence` grows with every recorded event, and orders events of the same millisecond. */
 export interface Moment {

@@ -1,4 +1,4 @@
-import { assertInvariant } from '../../base/index.js';
+import { assertInvariant } from '../../toolkit/base/index.js';
 import { describeOperation, InvariantViolated, type Operation, showValue } from './history.js';
 import type { Model, Observed, Transition } from './models.js';
 

@@ -1,4 +1,4 @@
-import { unreachable } from '../../base/index.js';
+import { unreachable } from '../../toolkit/base/index.js';
 import { type Outcome, showOutcome, showValue } from './history.js';
 
 /** The result that a caller observed, if any. */

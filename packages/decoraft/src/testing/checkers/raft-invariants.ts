@@ -1,4 +1,4 @@
-import { type Message, NO_NODE } from '../../raft/index.js';
+import { type Message, NO_NODE } from '../../toolkit/raft/index.js';
 import { InvariantViolated } from './history.js';
 import {
   CommittedLog,

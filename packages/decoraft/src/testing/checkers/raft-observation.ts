@@ -1,4 +1,4 @@
-import { hash32 } from '../../base/index.js';
+import { hash32 } from '../../toolkit/base/index.js';
 import {
   type Entry,
   type HardState,
@@ -6,7 +6,7 @@ import {
   type LogReader,
   type Message,
   type RaftStatus,
-} from '../../raft/index.js';
+} from '../../toolkit/raft/index.js';
 
 /** A running node after a step. Must be taken after every step, before anything else happens. */
 export interface NodeObservation {

@@ -1,4 +1,4 @@
-import type { Random } from '../../base/index.js';
+import type { Random } from '../../toolkit/base/index.js';
 import type { SimulatedCluster } from '../cluster.js';
 import type { Undo } from '../network.js';
 import type { Operator } from '../operator.js';

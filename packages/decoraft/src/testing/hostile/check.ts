@@ -1,12 +1,18 @@
-import { getErrorMessage, LIMITS } from '../../base/index.js';
-import { createRestoredSnapshot, GroupState, MemberDirectory, readNodeSnapshot } from '../../host/index.js';
-import { machineId, MASTER_MACHINE, memberRecord } from '../../protocol/index.js';
-import type { LogStore } from '../../raft/index.js';
-import { testProject } from '../../project/index.js';
-import { decodeValue, encodeValue } from '../../rpc/index.js';
-import { DEFAULT_QUOTAS } from '../../rpc/server/index.js';
-import { Replica } from '../../state-machine/index.js';
-import { type ExportedSnapshot, exportSnapshot } from '../../storage/index.js';
+import { getErrorMessage, LIMITS } from '../../toolkit/base/index.js';
+import {
+  createRestoredSnapshot,
+  GroupState,
+  MemberDirectory,
+  readNodeSnapshot,
+} from '../../toolkit/host/index.js';
+import { FEATURE_STATES } from '../../node/index.js';
+import { machineId, MASTER_MACHINE, memberRecord } from '../../toolkit/protocol/index.js';
+import type { LogStore } from '../../toolkit/raft/index.js';
+import { testProject } from '../../toolkit/project/index.js';
+import { decodeValue, encodeValue } from '../../toolkit/rpc/index.js';
+import { DEFAULT_QUOTAS } from '../../toolkit/rpc/server/index.js';
+import { Replica } from '../../toolkit/state-machine/index.js';
+import { type ExportedSnapshot, exportSnapshot } from '../../toolkit/storage/index.js';
 import type { StateHashes } from '../checkers/client-guarantees.js';
 import { InvariantViolated } from '../checkers/history.js';
 import { PROBE, ProgressProbe } from '../client-monitor.js';
@@ -70,7 +76,9 @@ async function checkSnapshot(
       member: memberRecord({ id, address: 'a:1' }),
     };
     const stored = await readNodeSnapshot(snapshot.chunks());
-    const { replica } = await readNodeSnapshot(createRestoredSnapshot(stored.replica, identity));
+    const { replica } = await readNodeSnapshot(
+      createRestoredSnapshot(stored.replica, identity, FEATURE_STATES),
+    );
     await restored.restoreFrom(replica);
   } catch (thrown) {
     throw violate('readable-snapshots', getErrorMessage(thrown), id, snapshot.index);
@@ -102,7 +110,10 @@ async function readWhole(log: LogStore): Promise<ExportedSnapshot | undefined> {
 }
 
 function createReplica(machines: Machines): Replica {
-  const replica = new Replica({ encode: encodeValue, decode: decodeValue }, { project: testProject });
+  const replica = new Replica(
+    { encode: encodeValue, decode: decodeValue },
+    { project: testProject, features: FEATURE_STATES },
+  );
   for (const [name, create] of Object.entries(machines)) replica.register(name, create());
   replica.register(PROBE, new ProgressProbe());
   return replica;

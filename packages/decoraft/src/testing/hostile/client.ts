@@ -1,4 +1,11 @@
-import { DecoraftError, hasCode, NO_BYTES, type Principal, type Random, sleep } from '../../base/index.js';
+import {
+  DecoraftError,
+  hasCode,
+  NO_BYTES,
+  type Principal,
+  type Random,
+  sleep,
+} from '../../toolkit/base/index.js';
 import {
   decodeQuery,
   decodeResponse,
@@ -7,9 +14,9 @@ import {
   GROUP_METHOD,
   groupServiceName,
   operationId,
-} from '../../protocol/index.js';
-import { type Channel, methodId, openChannel, serviceId } from '../../rpc/index.js';
-import type { Quotas } from '../../rpc/server/index.js';
+} from '../../toolkit/protocol/index.js';
+import { type Channel, methodId, openChannel, serviceId } from '../../toolkit/rpc/index.js';
+import type { Quotas } from '../../toolkit/rpc/server/index.js';
 import { InvariantViolated } from '../checkers/history.js';
 import type { SimulatedCluster } from '../cluster.js';
 import { choose, MachineClock, millisecondsBetween, type Randomness } from '../scheduler.js';

@@ -9,7 +9,7 @@
  *
  * Not simulated: the time that requests take, and TLS. `bench/hostile/main.ts` attacks real processes.
  */
-import { entities } from '../../state-machine/index.js';
+import { entities } from '../../toolkit/state-machine/index.js';
 import type { Machines, SimulationOptions } from '../options.js';
 import { HOSTILE, HOSTILE_QUOTAS } from './client.js';
 import { Stash, STASHES, TARGET, Target } from './target.js';

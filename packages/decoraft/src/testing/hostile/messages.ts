@@ -2,7 +2,7 @@
  * Draws messages that decode, with extreme numbers, sizes and orders. Most are close to valid, so that they
  * get far.
  */
-import type { Random } from '../../base/index.js';
+import type { Random } from '../../toolkit/base/index.js';
 import {
   type Call,
   CONSISTENCIES,
@@ -20,9 +20,9 @@ import {
   type SubscriptionId,
   toJson,
   toKeyedArguments,
-} from '../../protocol/index.js';
-import { encodeValue } from '../../rpc/index.js';
-import type { ApiRequest } from '../../rpc/server/index.js';
+} from '../../toolkit/protocol/index.js';
+import { encodeValue } from '../../toolkit/rpc/index.js';
+import type { ApiRequest } from '../../toolkit/rpc/server/index.js';
 import { choose, integerBetween } from '../scheduler.js';
 import { STASHES, TARGET } from './target.js';
 

@@ -1,4 +1,4 @@
-import { cmd, defineOperations, event, qry, StateMachine, sub } from '../../state-machine/index.js';
+import { cmd, defineOperations, event, qry, StateMachine, sub } from '../../toolkit/state-machine/index.js';
 
 /** The name under which a simulation with a hostile client registers {@link Target}. */
 export const TARGET = 'simulation-target';

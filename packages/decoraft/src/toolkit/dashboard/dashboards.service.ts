@@ -2,7 +2,6 @@ import { DecoraftError } from '../base/index.js';
 import { rpc, RpcService } from '../service/index.js';
 import { type DashboardGroup, listDashboards, openDataBrowser } from './machine-dashboard.js';
 import type { DashboardRecord, PageRecord, PageSelection } from './records.js';
-import { WorkflowDashboard } from './workflows/workflow-dashboard.js';
 
 /** Serves the dashboards of this node's machines. Changes nothing: callers run the commands of actions. */
 export class Dashboards extends RpcService {
@@ -29,7 +28,7 @@ export class Dashboards extends RpcService {
         const problemCount = problemCounts.bad + problemCounts.warn;
         const machine = dashboard.name;
         const record = { group: group.group, machine, title, description, figures, problems, problemCount };
-        return dashboard.definition instanceof WorkflowDashboard ? { ...record, hasRuns: true } : record;
+        return 'hasRuns' in dashboard.definition ? { ...record, hasRuns: true } : record;
       }),
     );
     return Promise.all(records);

@@ -31,7 +31,7 @@ const VALUE_COLUMNS = {
  * table is addressed by the JSON of its key.
  */
 export function createDataBrowser(replica: Replica, clock: Clock): Dashboard<AnyMachine> {
-  const { machines, split } = replica;
+  const { features, machines } = replica;
   const readPage = (request: DataRequest): Page | undefined => {
     const reader = new ValueReader();
     const [name, ...path] = request.path;
@@ -45,7 +45,7 @@ export function createDataBrowser(replica: Replica, clock: Clock): Dashboard<Any
     const inspected = { replica, id: machine, inspector };
     const key = inspector.entities && path.shift();
     if (inspector.entities && key === undefined) return showEntities(inspected, request, clock);
-    const redirect = key && redirectToPart(split.findHolder({ machine, key }));
+    const redirect = key && redirectToPart(features.ownership.findHolder({ machine, key }));
     if (redirect) return redirect;
     let found: Entry | undefined = [name, reader.readState(inspector, key)];
     if (found[1] === undefined) return undefined;
@@ -63,7 +63,8 @@ function redirectToPart(other: string | undefined): Page | undefined {
 }
 
 /** Names the parent and the children of a split group. */
-export function describeOtherParts({ state: { children, parent } }: Replica['split']): string | undefined {
+export function describeOtherParts({ features }: Replica): string | undefined {
+  const { children, parent } = features.ownership;
   return [parent, ...children.map(({ group }) => group)].filter(Boolean).join(', ') || undefined;
 }
 
@@ -101,7 +102,7 @@ function showEntities(machine: InspectedMachine, request: DataRequest, clock: Cl
   return {
     facts: [
       { title: 'Entities', type: 'count', value: inspector.entities!.count },
-      { title: 'Further entities in', value: describeOtherParts(replica.split) },
+      { title: 'Further entities in', value: describeOtherParts(replica) },
     ],
     table: showList(listEntities(machine, request), request, clock),
   };

@@ -8,12 +8,12 @@
  * - `machine-dashboard.ts` runs a definition. `pages.ts` and `survey.ts` bound its results.
  * - `data-browser.ts`: a dashboard that shows the fields of all machines. `data-lists.ts` reads entities and
  *   rows for it, `data-table.ts` searches them, and `value-reader.ts` reads single values.
- * - `workflows/`: the dashboard of every workflow.
  * - `dashboards.service.ts` serves them. `presentation.ts` is shared by the console and the command line.
  *
  * This file loads no server code; `server.ts` does.
  */
 export {
+  type AnyMachine,
   createDashboard,
   type Dashboard,
   type DashboardAction,
@@ -26,17 +26,6 @@ export {
   findDashboard,
 } from './dashboard.js';
 export { DashboardsClient } from './generated/dashboards.client.js';
+export type { DashboardSource } from './machine-dashboard.js';
 export { formatDuration, formatRelativeTime, runAction } from './presentation.js';
 export * from './records.js';
-export {
-  type ChangeReport,
-  CONSEQUENCES,
-  describeReport,
-  type FoundRun,
-  getRunReason,
-  isSignal,
-  RUN_STATES,
-  type RunChange,
-  RunControl,
-  type RunFilter,
-} from './workflows/run-control.js';

@@ -8,7 +8,6 @@ import { createDataBrowser } from './data-browser.js';
 import { type DashboardOwner, shorten, toPageRecord } from './pages.js';
 import { DATA_BROWSER, MAX_ROWS, type PageRecord, type PageSelection } from './records.js';
 import { Survey } from './survey.js';
-import { WorkflowDashboard } from './workflows/workflow-dashboard.js';
 
 const PAGE_TIMEOUT_MS = 5_000;
 const CATCH_UP_TIMEOUT_MS = 750;
@@ -26,6 +25,12 @@ export interface DashboardGroup {
   readonly servingNode: RaftNode | undefined;
   readonly replica: Replica;
   readonly ports: HostPorts;
+  readonly parts: readonly DashboardSource[];
+}
+
+/** A feature that shows machines which declare no dashboard themselves. */
+export interface DashboardSource {
+  findDashboard?(machine: RegisteredMachine): Dashboard<AnyMachine> | undefined;
 }
 
 /** The work of one page or survey. Both members reject once its time is up. */
@@ -41,7 +46,7 @@ const instances = new WeakMap<RegisteredMachine, MachineDashboard>();
  */
 export function listDashboards(group: DashboardGroup): readonly MachineDashboard[] {
   return [...group.replica.machines.registered()].flatMap((machine) => {
-    const definition = findDefinition(group.replica, machine);
+    const definition = findDefinition(group, machine);
     if (!definition?.page && !definition?.survey) return [];
     const dashboard = instances.get(machine) ?? new MachineDashboard(group, machine, definition);
     instances.set(machine, dashboard);
@@ -49,8 +54,12 @@ export function listDashboards(group: DashboardGroup): readonly MachineDashboard
   });
 }
 
-function findDefinition(replica: Replica, machine: RegisteredMachine): Dashboard<AnyMachine> | undefined {
-  if (replica.workflows.machines.has(machine.id)) return new WorkflowDashboard(replica, machine);
+function findDefinition(
+  { parts }: DashboardGroup,
+  machine: RegisteredMachine,
+): Dashboard<AnyMachine> | undefined {
+  const [ofFeature] = parts.flatMap((part) => part.findDashboard?.(machine) ?? []);
+  if (ofFeature) return ofFeature;
   // The queries of a dashboard have no key.
   return machine.hasKeys ? undefined : findDashboard(machine.instance);
 }

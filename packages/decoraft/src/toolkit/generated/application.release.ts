@@ -4,30 +4,40 @@ import * as external0 from '../base/index.js';
 import * as external1 from '../protocol/index.js';
 import * as external2 from '../state-machine/index.js';
 import { read as release2_665f2fee396d } from '../releases/0002-665f2fee396d.release.js';
-import { read as release5_6b41eabc26c6 } from '../releases/0005-6b41eabc26c6.release.js';
+import { read as release6_54bfdf5ccc24 } from '../releases/0006-54bfdf5ccc24.release.js';
 import { read as part_2d1b8a505fd4 } from '../releases/parts/configuration-class.2d1b8a505fd4.release.js';
+import { read as part_4e6293a85e40 } from '../releases/parts/configuration-class.4e6293a85e40.release.js';
 import { read as part_26973b426c1e } from '../releases/parts/configuration-machine-ts.26973b426c1e.release.js';
+import { read as part_953c815d5860 } from '../releases/parts/configuration-machine-ts.953c815d5860.release.js';
 import { read as part_48419098857e } from '../releases/parts/master-class.48419098857e.release.js';
+import { read as part_f0bc763f183c } from '../releases/parts/master-class.f0bc763f183c.release.js';
+import { read as part_0e67bf245643 } from '../releases/parts/master-machine-ts.0e67bf245643.release.js';
 import { read as part_6cf424d91f18 } from '../releases/parts/master-machine-ts.6cf424d91f18.release.js';
-import { read as part_35714e7d805f } from '../releases/parts/member-registry-class.35714e7d805f.release.js';
+import { read as part_8ba997b1af34 } from '../releases/parts/member-registry-class.8ba997b1af34.release.js';
 import { read as part_b9cdaabe2477 } from '../releases/parts/member-registry-class.b9cdaabe2477.release.js';
 import { read as part_63743cae366c } from '../releases/parts/member-registry-machine-ts.63743cae366c.release.js';
-import { read as part_8f21ead50ae4 } from '../releases/parts/member-registry-machine-ts.8f21ead50ae4.release.js';
-import { read as part_037216e09698 } from '../releases/parts/membership-state-ts.037216e09698.release.js';
+import { read as part_69a1b04dec77 } from '../releases/parts/member-registry-machine-ts.69a1b04dec77.release.js';
 import { read as part_abd27cdb57c2 } from '../releases/parts/membership-state-ts.abd27cdb57c2.release.js';
+import { read as part_cab7a4884f16 } from '../releases/parts/membership-state-ts.cab7a4884f16.release.js';
 import { read as part_82ec3dfaca0b } from '../releases/parts/placement-table-class.82ec3dfaca0b.release.js';
+import { read as part_da1cddb77296 } from '../releases/parts/placement-table-class.da1cddb77296.release.js';
+import { read as part_6602f8d418a3 } from '../releases/parts/placement-table-machine-ts.6602f8d418a3.release.js';
 import { read as part_b91a9127edab } from '../releases/parts/placement-table-machine-ts.b91a9127edab.release.js';
-import { read as part_8ca19fd37710 } from '../releases/parts/revocations-ts.8ca19fd37710.release.js';
+import { read as part_2265eb063820 } from '../releases/parts/revocations-ts.2265eb063820.release.js';
 import { read as part_8632e2a1e2de } from '../releases/parts/ring-ts.8632e2a1e2de.release.js';
+import { read as part_d6c3ce16583a } from '../releases/parts/ring-ts.d6c3ce16583a.release.js';
 import { read as part_3994561f35e4 } from '../releases/parts/shard-weights-class.3994561f35e4.release.js';
+import { read as part_8bf367c397a6 } from '../releases/parts/shard-weights-class.8bf367c397a6.release.js';
 import { read as part_878caee4f61a } from '../releases/parts/shard-weights-machine-ts.878caee4f61a.release.js';
+import { read as part_d8a310d452f5 } from '../releases/parts/shard-weights-machine-ts.d8a310d452f5.release.js';
 import { read as part_67391bd5c363 } from '../releases/parts/splits-ts.67391bd5c363.release.js';
+import { read as part_6f2fe7a3bd9b } from '../releases/parts/splits-ts.6f2fe7a3bd9b.release.js';
 import { Application } from '../state-machine/index.js';
 
 export const application: Application = new Application({
   name: 'decoraft',
-  id: '6b41eabc26c6',
-  number: 5,
+  id: '54bfdf5ccc24',
+  number: 6,
   externals: {
     '../base/index.js': external0,
     '../protocol/index.js': external1,
@@ -35,7 +45,7 @@ export const application: Application = new Application({
   },
   manifests: [
     release2_665f2fee396d,
-    release5_6b41eabc26c6,
+    release6_54bfdf5ccc24,
   ],
   parts: {
     '2d1b8a505fd4': part_2d1b8a505fd4,
@@ -51,9 +61,19 @@ export const application: Application = new Application({
     'b91a9127edab': part_b91a9127edab,
     '8632e2a1e2de': part_8632e2a1e2de,
     '878caee4f61a': part_878caee4f61a,
-    '35714e7d805f': part_35714e7d805f,
-    '037216e09698': part_037216e09698,
-    '8ca19fd37710': part_8ca19fd37710,
-    '8f21ead50ae4': part_8f21ead50ae4,
+    '4e6293a85e40': part_4e6293a85e40,
+    'f0bc763f183c': part_f0bc763f183c,
+    '8ba997b1af34': part_8ba997b1af34,
+    'da1cddb77296': part_da1cddb77296,
+    '8bf367c397a6': part_8bf367c397a6,
+    '953c815d5860': part_953c815d5860,
+    '0e67bf245643': part_0e67bf245643,
+    'cab7a4884f16': part_cab7a4884f16,
+    '2265eb063820': part_2265eb063820,
+    '69a1b04dec77': part_69a1b04dec77,
+    '6f2fe7a3bd9b': part_6f2fe7a3bd9b,
+    '6602f8d418a3': part_6602f8d418a3,
+    'd6c3ce16583a': part_d6c3ce16583a,
+    'd8a310d452f5': part_d8a310d452f5,
   },
 });

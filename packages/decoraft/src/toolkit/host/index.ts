@@ -44,7 +44,7 @@ export {
   type InitialVote,
   type PeerBootstrapResponse,
 } from './members/bootstrap.js';
-export { callPeer, fetchGroupInfo } from './peers/call-peer.js';
+export { callPeer, fetchGroupInfo, type PeerCall } from './peers/call-peer.js';
 export {
   chooseRestoredIndex,
   createRestoredClusterId,
@@ -60,12 +60,13 @@ export { type ConfiguredPeers, Discovery, type NodeIdentity, type Survey } from 
 export { Duties, type Duty } from './duties/duty.js';
 export { ElectionPacer } from './peers/election-pacer.js';
 export { createNotLeaderError } from './common/errors.js';
-export { getLeaderNode, type GroupHost } from './node/group-host.js';
+export { getLeaderNode, getStartedNode, type GroupHost } from './node/group-host.js';
 export { GroupMeters } from './common/group-meters.js';
+export { acceptState } from './services/accept-state.js';
 export { GroupRelay } from './services/group-relay.js';
 export { GroupService } from './services/group-service.js';
 export { encodeNodeSnapshotHeader, GroupState, readNodeSnapshot } from './common/group-state.js';
-export type { ClockJump } from './common/log-clock.js';
+export { advanceLogTime, type ClockJump } from './common/log-clock.js';
 export type { PendingUpgrade } from './duties/machine-versions.js';
 export { getClusterFingerprint, getMemberIds, listMembers, MemberDirectory } from './common/members.js';
 export type { RaftNodeOptions, SharedServerParts } from './node/node-options.js';
@@ -81,6 +82,7 @@ export { createUnreachableError, isLost } from './peers/peer-errors.js';
 export { PeerWatch } from './peers/peer-watch.js';
 export { logRejection } from './peers/peers.js';
 export type { Channels, HeapGauge, HostPorts } from './common/ports.js';
+export { LeaderForwarder } from './services/leader-forwarder.js';
 export type { ReadCounts } from './services/query-service.js';
 export {
   type AddressedMessage,
@@ -102,7 +104,7 @@ export { createRemovedError } from './duties/removal.js';
 export { prepareCatchUp } from './snapshots/catch-up.js';
 export { prepareRepair, REPAIR_MESSAGES } from './snapshots/snapshot-repair.js';
 export { SharedTicker } from './common/ticker.js';
-export { findAwaitedCall } from './services/fault-service.js';
+export { collectFaults, findAwaitedCall } from './services/fault-service.js';
 export { DiskSpace, Volume } from './duties/disk-space.js';
 export type { SpaceUsage } from './duties/space-quota.js';
 export { assertCanReplay } from './members/replay-check.js';

@@ -13,4 +13,5 @@
  */
 export { type CurrentDrafts, localProject, selectDrafts, testProject } from './bundles.js';
 export { checkCompiledCode } from './compiled.js';
+export { assertNotReplaying, programReceiver } from './intercept.js';
 export { isProduction, requiresRelease } from './production.js';

@@ -5,6 +5,7 @@ import {
   DecoraftError,
   getBytes,
   isSecret,
+  isWellFormed,
   keyToBytes,
   MAX_VALUE_DEPTH,
   readSecret,
@@ -32,7 +33,8 @@ const TAG = {
 } as const;
 
 /**
- * Encodes a value for matching events. Equal values have equal bytes on every version and platform. Equality
+ * Encodes the parameters of an event, the fields of a leader's entry, or a small section of a snapshot.
+ * Equal values have equal bytes on every version and platform. Equality
  * is that of Map keys (SameValueZero: -0 equals 0, NaN equals NaN), extended to structures: the order of
  * properties, Map entries and Set elements is ignored, `undefined` properties count as absent, and typed
  * arrays only equal those of the same type. Strings are compared by UTF-16 code units, without normalization;
@@ -59,7 +61,15 @@ export function canonicalKey(value: unknown): string {
 
 /** Returns a value with this {@link canonicalKey}. Only for trusted keys. */
 export function parseCanonicalKey(key: string): unknown {
-  return read(new ByteReader(keyToBytes(key)));
+  return canonicalDecode(keyToBytes(key));
+}
+
+/** Returns a value with this encoding. Only for trusted bytes, of which its own bytes are views. */
+export function canonicalDecode(bytes: Uint8Array): unknown {
+  const reader = new ByteReader(bytes);
+  const value = read(reader);
+  reader.end();
+  return value;
 }
 
 function read(reader: ByteReader): unknown {
@@ -96,6 +106,7 @@ function read(reader: ByteReader): unknown {
 }
 
 function readString(reader: ByteReader): string {
+  if (reader.u8() === 0) return reader.text();
   return readMany(reader, () => String.fromCharCode(reader.u16())).join('');
 }
 
@@ -139,8 +150,10 @@ function writeTypedArray(writer: ByteWriter, value: ArrayBufferView): void {
   for (let at = 0; at < elements.length; at++) write(writer, elements[at], 0);
 }
 
+/** Uses UTF-8, or UTF-16 if the string has a lone surrogate, which UTF-8 would replace. */
 function writeString(writer: ByteWriter, value: string): void {
-  writer.u32(value.length);
+  if (isWellFormed(value)) return void writer.u8(0).text(value);
+  writer.u8(1).u32(value.length);
   for (let at = 0; at < value.length; at++) writer.u16(value.charCodeAt(at));
 }
 

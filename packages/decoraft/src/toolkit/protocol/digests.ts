@@ -40,19 +40,6 @@ export interface StateRead {
   readonly value: number;
 }
 
-export function writeStateRead(writer: ByteWriter, { index, machine, place, value }: StateRead): void {
-  writer.u53(index).u32(machine).u53(place).u32(value);
-}
-
-export function readStateRead(reader: ByteReader): StateRead {
-  return {
-    index: reader.u53(),
-    machine: reader.u32() as MachineId,
-    place: reader.u53(),
-    value: reader.u32(),
-  };
-}
-
 /** Calls have had another outcome or effect on this node than in their first run. */
 export interface CallsDiffered {
   readonly kind: 'calls-differed';

@@ -87,23 +87,10 @@ export const GROUP_METHOD = {
   forward: 'forward',
   /** Unary, between servers: reports the faults of a call, and requests the promise not to finish it. */
   promise: 'promise',
-  /** Unary, from any node: returns its `FaultList`. */
+  /** Unary, between nodes: returns the node's `FaultList`. */
   listFaults: 'list-faults',
-  /** Unary, on the leader: takes a `CallDecision`. */
-  decideCall: 'decide-call',
-  /** For operators: decides which of several states the group keeps. Takes an `AcceptRequest`. */
-  acceptState: 'accept-state',
   /** Like `offerSnapshot`, for a member that has diverged. The snapshot is later than that member's state. */
   offerState: 'offer-state',
-  /** Unary, to the leader: a `repair` proposal. Returns a `RepairResponse`. */
-  repair: 'repair',
-  /** Unary, to the leader: one step that finds, exports or erases the data of a user. See `ErasureSteps`. */
-  erase: 'erase',
-  /**
-   * Unary, to the leader: with the byte 1, refuses commands for a moment, so that a repair can apply. 0 ends
-   * that.
-   */
-  holdCommands: 'hold-commands',
   /** Unary: a batch of queries with one consistency level. */
   query: 'query',
   /** Server stream, from any node: the results of live queries. See `live-queries.ts`. */
@@ -130,47 +117,12 @@ export const GROUP_METHOD = {
   info: 'info',
   /** Unary: the children of a group, see `SplitInfo`. Takes a {@link Freshness}. */
   children: 'children',
-  /** Unary, between the leaders of two groups: a `deliver` proposal. Returns a `Receipt`. */
-  deliver: 'deliver',
-  /** Unary, between the leaders of two groups: the `StepQuery` of a run. Returns a `StepReply`. */
-  queryStep: 'query-step',
   /** Unary, to the leader: adds a server. Returns the new members. */
   join: 'join',
-  /** Unary, to the leader: lets a learner become a voter when it has caught up. */
-  promote: 'promote',
-  /** Unary, to the leader: removes a member permanently. */
-  remove: 'remove',
-  /**
-   * Unary, to the leader: transfers leadership to another voter. The leader chooses one if the name is empty.
-   */
-  transfer: 'transfer',
-  /** Unary, to the leader: takes a `RollbackRequest`, and returns its `RollbackStep`s. */
-  rollBack: 'roll-back',
-  /** Unary, to the leader: takes a `StrandedRequest`, and returns a `StrandedReport`. */
-  findStrandedCalls: 'find-stranded-calls',
-  /** Unary, to the leader: takes a `MachineRemovalRequest`. A preview returns `MachineContents`. */
-  removeMachine: 'remove-machine',
   /** Unary, between nodes: throws `SchemaMismatch` unless the build can run these `MachineDefinition`s. */
   checkMachines: 'check-machines',
   /** Unary, between nodes: returns the definitions that a member runs. */
   activeMachines: 'active-machines',
-  /** Unary, to the leader: changes settings of the group, as a `configure` or `hold-upgrades` proposal. */
-  configure: 'configure',
-  /**
-   * Unary, to the leader: ends all sessions of the principal with this ID. Returns their number in four
-   * bytes.
-   */
-  endSessions: 'end-sessions',
-  /**
-   * Unary, to the leader: a `pause` proposal. Returns the names of the machines that are paused afterwards.
-   */
-  pause: 'pause',
-  /** Unary, to the leader: takes a `MessageSelection`, and returns a `MessageList`. */
-  listMessages: 'list-messages',
-  /** Unary, to the leader: takes the result of `SEND_EACH` as a `u53`. Returns a `RangeProgress` or `undefined`. */
-  findRange: 'find-range',
-  /** Unary, to the leader: a `resolve-messages` proposal. Returns its result. */
-  resolveMessages: 'resolve-messages',
   /**
    * Unary, to the leader: the machines that a joining server must be able to run, as an `agree-machines`
    * proposal.
@@ -419,6 +371,17 @@ export const CONFIRM_SESSION = 'decoraft-confirm-session';
  */
 export const SESSION_CLUSTER = 'decoraft-cluster';
 
+/** A key in the metadata of an operator's call: the name of the group, `main` by default. */
+export const GROUP_METADATA = 'decoraft-group';
+
+/** Returns the options with which the client of an operator's service calls a group, or one part of it. */
+export function inGroup(group: string): { readonly metadata: Readonly<Record<string, string>> } {
+  return { metadata: { [GROUP_METADATA]: group } };
+}
+
+/** The service with the operators' methods that every group has. */
+export const ADMIN_SERVICE = 'decoraft.admin';
+
 /** Reply to `keepAlive`, in milliseconds. */
 export function encodeSessionTimeout(timeoutMs: number): Uint8Array {
   return new ByteWriter(4).u32(Math.min(Math.floor(timeoutMs), MAX_INT32)).finish();
@@ -460,10 +423,8 @@ export interface GroupInfo {
   readonly hasFailedEntities?: boolean;
   /** A message for each command that depends on a counter in a package. Only nodes in development look for those. */
   readonly counters?: readonly string[];
-  /** The machines whose timers, messages and runs an operator has paused. */
-  readonly pausedMachines?: readonly string[];
-  /** The workflows that have at least one paused run. Only the leader lists them. */
-  readonly workflowsWithPausedRuns?: readonly string[];
+  /** The conditions of features that need an operator, each with its next step. */
+  readonly notices?: readonly string[];
   /** The call that has had a fault, while the group waits for a decision on it. */
   readonly undecided?: { readonly index: number; readonly step: number };
   /** Whether a new version of a machine waits for members or for the end of a hold. */

@@ -1,6 +1,6 @@
 import { type ByteReader, type ByteWriter, DecoraftError, is, parseOptions } from '../base/index.js';
+import { canonicalDecode, canonicalEncode } from './canonical-encoding.js';
 import type { MachineId } from './ids.js';
-import { readMany } from './read-many.js';
 import type { OperationTable, Schema } from './schema.js';
 
 /**
@@ -123,38 +123,13 @@ function reviveValue(_key: string, value: unknown): unknown {
   return only[0] === 'number' ? Number(only[1]) : value;
 }
 
-export function writeMachineDefinition(
-  writer: ByteWriter,
-  { machine, name, rollback, table, version }: MachineDefinition,
-): void {
-  writer
-    .u32(machine)
-    .text(name)
-    .u32(version)
-    .text(table)
-    .u8(rollback ? 1 : 0);
-  if (!rollback) return;
-  writer.u32(rollback.withdrawn.length);
-  for (const { id, release } of rollback.withdrawn) writer.u32(release).text(id);
-  writer.u32(rollback.ignoredFields.length);
-  for (const field of rollback.ignoredFields) writer.text(field);
+/** As in entries, so that a restored definition has its properties in the same order as an applied one. */
+export function writeMachineDefinition(writer: ByteWriter, definition: MachineDefinition): void {
+  writer.bytes(canonicalEncode(definition));
 }
 
 export function readMachineDefinition(reader: ByteReader): MachineDefinition {
-  return {
-    machine: reader.u32() as MachineId,
-    name: reader.text(),
-    version: reader.u32(),
-    table: reader.text(),
-    ...(reader.u8() === 1 && { rollback: readRollback(reader) }),
-  };
-}
-
-function readRollback(reader: ByteReader): Rollback {
-  return {
-    withdrawn: readMany(reader, () => ({ release: reader.u32(), id: reader.text() })),
-    ignoredFields: readMany(reader, () => reader.text()),
-  };
+  return canonicalDecode(reader.bytes()) as MachineDefinition;
 }
 
 /**

@@ -9,39 +9,15 @@ import {
   unreachable,
   withAttribution,
 } from '../base/index.js';
-import {
-  FIRST_RUN_BYTES,
-  type FirstRun,
-  readFirstRun,
-  readStateRead,
-  type StateRead,
-  writeFirstRun,
-  writeStateRead,
-} from './digests.js';
-import type { FaultReport, VerdictProposal } from './faults.js';
-import {
-  type GroupLimits,
-  type MachineDefinition,
-  readGroupLimits,
-  readMachineDefinition,
-  writeGroupLimits,
-  writeMachineDefinition,
-} from './group-settings.js';
+import { canonicalDecode, canonicalEncode } from './canonical-encoding.js';
+import { FIRST_RUN_BYTES, type FirstRun, readFirstRun, type StateRead, writeFirstRun } from './digests.js';
+import type { VerdictProposal } from './faults.js';
+import type { GroupLimits, MachineDefinition } from './group-settings.js';
 import type { MachineId, OperationId, SessionId, SubscriptionId } from './ids.js';
 import type { MachineRemovalProposal } from './machine-removal.js';
-import { readMessageSelection, type ResolveMessagesProposal, writeMessageSelection } from './messages.js';
-import { type EraseProposal, readErasure, writeErasure } from './erasures.js';
+import type { ResolveMessagesProposal } from './messages.js';
 import { MAX_BATCH_CALLS } from './message-limits.js';
 import { readMany } from './read-many.js';
-import {
-  type LinkedRepairProposal,
-  readLinkedRepair,
-  readRepair,
-  type RepairProposal,
-  writeLinkedRepair,
-  writeRepair,
-} from './repairs.js';
-import { readSplitProposal, type SplitProposal, writeSplitProposal } from './splits.js';
 
 /**
  * A request that is replicated through the log. Each session numbers its requests by `sequence`, from 1
@@ -49,13 +25,8 @@ import { readSplitProposal, type SplitProposal, writeSplitProposal } from './spl
  * §6.3).
  */
 export type Proposal =
-  | CommandProposal
-  | OpenSessionProposal
-  | CloseSessionProposal
+  | ClientProposal
   | ExpireSessionsProposal
-  | SubscribeProposal
-  | UnsubscribeProposal
-  | WithdrawProposal
   | AcknowledgeEventsProposal
   | StateCheckProposal
   | StateHashesProposal
@@ -67,13 +38,14 @@ export type Proposal =
   | UpgradeMachinesProposal
   | HoldUpgradesProposal
   | ResolveMessagesProposal
-  | RepairProposal
-  | LinkedRepairProposal
-  | EraseProposal
-  | ServiceReplyProposal
-  | PauseProposal
   | VerdictProposal
-  | SplitProposal;
+  | FeatureProposal;
+
+/** Proposed by the leader for a feature, which declares the further fields. They must be plain data. */
+export interface FeatureProposal {
+  /** The name of the feature, a dot, and the name of the entry. */
+  readonly kind: `${string}.${string}`;
+}
 
 /** The proposals that clients send. Nodes make the others. */
 export type ClientProposal =
@@ -266,20 +238,6 @@ interface HoldUpgradesProposal {
   readonly isHeld: boolean;
 }
 
-/** Proposed by the leader: runs the internal command that passes the outcome of a service call to a workflow. */
-export interface ServiceReplyProposal {
-  readonly kind: 'service-reply';
-  readonly call: Call;
-}
-
-/** Proposed by the leader for an operator: pauses or resumes the timers, messages and runs of machines. */
-export interface PauseProposal {
-  readonly kind: 'pause';
-  readonly isPaused: boolean;
-  /** A registered name; `undefined` for all machines of the application. */
-  readonly machine: string | undefined;
-}
-
 /** Hash of one machine's state. `MASTER_MACHINE` stands for all state outside of machines. */
 export interface MachineHash {
   readonly machine: MachineId;
@@ -308,9 +266,9 @@ export function compareEventPositions(left: EventPosition, right: EventPosition)
 }
 
 /**
- * One byte on the wire and on disk. Never renumber, and do not reuse 1 or 7. A node stops at an entry that it
- * cannot decode, so a release that adds a kind or a field must not log it before the group has activated a
- * new version of the semantics: see `state-machine/semantics/versions.ts`.
+ * The first byte of each proposal that a client may make. Never renumber. A node stops at an entry that it cannot
+ * decode, so a release that adds a kind or a field, also to the leader's proposals, must not log it before the group has
+ * activated a new version of the semantics: see `state-machine/semantics/versions.ts`.
  */
 const CLIENT_KIND = {
   command: 15,
@@ -321,40 +279,13 @@ const CLIENT_KIND = {
   withdraw: 23,
 } as const satisfies Record<ClientProposal['kind'], number>;
 
-/** Continues {@link CLIENT_KIND} with the kinds that only nodes need. */
-const KIND = /* @__PURE__ */ Object.assign({}, CLIENT_KIND, {
-  'expire-sessions': 4,
-  'state-check': 8,
-  'state-hashes': 9,
-  'reject-states': 29,
-  'events-seen': 12,
-  configure: 10,
-  'advance-time': 11,
-  'remove-machine': 40,
-  'reuse-machine': 41,
-  'agree-machines': 13,
-  'hold-upgrades': 14,
-  split: 16,
-  deliver: 17,
-  delivered: 18,
-  'resolve-messages': 19,
-  repair: 45,
-  'linked-repair': 46,
-  erase: 64,
-  'user-turns': 20,
-  pause: 50,
-  'service-reply': 21,
-  verdict: 22,
-}) satisfies Record<Proposal['kind'], number>;
+/** The first byte of all other proposals. Their kind follows as text, and then their fields in the canonical encoding. */
+const LEADER_KIND = 100;
 
-const KIND_BY_CODE: ReadonlyMap<number, Proposal['kind']> = /* @__PURE__ */ new Map(
-  /* @__PURE__ */ Object.entries(KIND).map(([kind, code]) => [code, kind as Proposal['kind']]),
-);
+const isClientProposal = (proposal: Proposal): proposal is ClientProposal =>
+  Object.hasOwn(CLIENT_KIND, proposal.kind);
 
-/**
- * Separate from {@link encodeProposal}, so that bundles of clients do not include the encoders of all other
- * proposals.
- */
+/** Separate from {@link encodeProposal}, so that bundles of clients do not include the canonical encoding. */
 export function encodeClientProposal(proposal: ClientProposal): Uint8Array {
   const writer = new ByteWriter(32 + countCallBytes(getCalls(proposal))).u8(CLIENT_KIND[proposal.kind]);
   switch (proposal.kind) {
@@ -384,201 +315,69 @@ export function encodeClientProposal(proposal: ClientProposal): Uint8Array {
 }
 
 export function encodeProposal(proposal: Proposal): Uint8Array {
-  const writer = new ByteWriter(64).u8(KIND[proposal.kind]);
-  switch (proposal.kind) {
-    case 'expire-sessions':
-      writer.u32(proposal.sessions.length);
-      for (const session of proposal.sessions) writer.u53(session);
-      return writer.finish();
-    case 'events-seen':
-      writer.u32(proposal.places.length);
-      for (const { position, subscriptions } of proposal.places) {
-        writer.u53(position.index).u32(position.ordinal).u32(subscriptions.length);
-        for (const subscription of subscriptions) writer.u53(subscription);
-      }
-      return writer.finish();
-    case 'state-check':
-      writeTexts(writer, proposal.nodes);
-      writeTexts(writer, proposal.learners);
-      writer.u8(proposal.read ? 1 : 0);
-      if (proposal.read) writeStateRead(writer, proposal.read);
-      writer.u8(proposal.copy ? 1 : 0);
-      if (proposal.copy) writer.text(proposal.copy.source).text(proposal.copy.recipient);
-      return writer.finish();
-    case 'reject-states':
-      writeTexts(writer.u53(proposal.index), proposal.nodes);
-      return writer.finish();
-    case 'state-hashes':
-      writer.text(proposal.node).u53(proposal.index).u32(proposal.digest).u32(proposal.hashes.length);
-      for (const { machine, hash } of proposal.hashes) writer.u32(machine).text(hash);
-      return writer.finish();
-    case 'configure':
-      writeGroupLimits(writer.u8(Number(proposal.onlyFirst)), proposal.limits);
-      return writer.finish();
-    case 'advance-time':
-      return writer.finish();
-    case 'user-turns':
-      writer.u32(proposal.users.length);
-      for (const user of proposal.users) writer.text(user);
-      return writer.finish();
-    case 'remove-machine':
-    case 'reuse-machine':
-      return writer.text(proposal.name).finish();
-    case 'agree-machines':
-      writer.u8(Number(proposal.onlyFirst)).u32(proposal.machines.length);
-      for (const machine of proposal.machines) writeMachineDefinition(writer, machine);
-      writer.u8(proposal.replaces ? 1 : 0);
-      for (const release of proposal.replaces ?? []) writer.u32(release);
-      return writer.finish();
-    case 'hold-upgrades':
-      return writer.u8(Number(proposal.isHeld)).finish();
-    case 'resolve-messages':
-      return writeMessageSelection(
-        writer.u8(Number(proposal.action === 'retry')),
-        proposal.selection,
-      ).finish();
-    case 'repair':
-      return writeRepair(writer, proposal).finish();
-    case 'linked-repair':
-      return writeLinkedRepair(writer, proposal).finish();
-    case 'erase':
-      return writeErasure(writer, proposal).finish();
-    case 'pause':
-      writer.u8(Number(proposal.isPaused));
-      return (proposal.machine === undefined ? writer.u8(0) : writer.u8(1).text(proposal.machine)).finish();
-    case 'service-reply':
-      writeCalls(writer, [proposal.call]);
-      return writer.finish();
-    case 'verdict':
-      writer.u53(proposal.position.index).u32(proposal.position.step).u8(Number(proposal.includesRepeats));
-      return writer.text(JSON.stringify(proposal.report)).finish();
-    case 'split':
-    case 'deliver':
-    case 'delivered':
-      return writeSplitProposal(writer, proposal).finish();
-    default:
-      return encodeClientProposal(proposal);
-  }
+  if (isClientProposal(proposal)) return encodeClientProposal(proposal);
+  const { kind, ...fields } = proposal;
+  return new ByteWriter(64).u8(LEADER_KIND).text(kind).raw(canonicalEncode(fields)).finish();
 }
 
-/** @throws DecoraftError `InvalidArgument` for malformed bytes. */
+/**
+ * Only for bytes from the log or from another node: the fields of a leader's proposal are not checked.
+ *
+ * @throws DecoraftError `InvalidArgument` for malformed bytes.
+ */
 export function decodeProposal(bytes: Uint8Array): Proposal {
+  if (bytes[0] !== LEADER_KIND) return decodeClientProposal(bytes);
+  const reader = new ByteReader(bytes.subarray(1));
+  const kind = reader.text();
+  return { ...(canonicalDecode(reader.rest()) as object), kind } as Proposal;
+}
+
+/** @throws DecoraftError `PermissionDenied` for a proposal that only the leader may make; `InvalidArgument`. */
+export function decodeClientProposal(bytes: Uint8Array): ClientProposal {
   const reader = new ByteReader(bytes);
-  const code = reader.u8();
-  const kind = KIND_BY_CODE.get(code);
-  if (!kind) throw new DecoraftError('InvalidArgument', `unknown proposal kind ${code}`);
-  const proposal = readBody(kind, reader);
+  const proposal = readClientProposal(reader);
   reader.end();
   return proposal;
 }
 
-function readBody(kind: Proposal['kind'], reader: ByteReader): Proposal {
-  switch (kind) {
-    case 'command':
-      return { kind, calls: readCalls(reader), origin: readOrigin(reader) };
-    case 'subscribe':
+function readClientProposal(reader: ByteReader): ClientProposal {
+  const code = reader.u8();
+  switch (code) {
+    case CLIENT_KIND.command:
+      return { kind: 'command', calls: readCalls(reader), origin: readOrigin(reader) };
+    case CLIENT_KIND.subscribe:
       return {
-        kind,
+        kind: 'subscribe',
         origin: readOrigin(reader),
         machine: reader.u32() as MachineId,
         operation: reader.u32() as OperationId,
         args: reader.rest(),
       };
-    case 'open-session':
+    case CLIENT_KIND['open-session']:
       return {
-        kind,
+        kind: 'open-session',
         timeoutMs: reader.u32(),
         ...(reader.u8() === 1 && { isReserved: true }),
         ...(reader.remaining > 0 && { ticket: { issuedAtMs: reader.u53(), nonce: reader.u53() } }),
         ...(reader.remaining > 0 && { first: { cluster: reader.u32(), calls: readCalls(reader) } }),
       };
-    case 'close-session':
-      return { kind, session: reader.u53() as SessionId };
-    case 'expire-sessions':
-      return { kind, sessions: readMany(reader, () => reader.u53() as SessionId) };
-    case 'withdraw':
-      return { kind, origin: readOrigin(reader) };
-    case 'unsubscribe':
-      return { kind, origin: readOrigin(reader), subscription: reader.u53() as SubscriptionId };
-    case 'events-seen':
+    case CLIENT_KIND['close-session']:
+      return { kind: 'close-session', session: reader.u53() as SessionId };
+    case CLIENT_KIND.withdraw:
+      return { kind: 'withdraw', origin: readOrigin(reader) };
+    case CLIENT_KIND.unsubscribe:
       return {
-        kind,
-        places: readMany(reader, () => ({
-          position: { index: reader.u53(), ordinal: reader.u32() },
-          subscriptions: readMany(reader, () => reader.u53() as SubscriptionId),
-        })),
+        kind: 'unsubscribe',
+        origin: readOrigin(reader),
+        subscription: reader.u53() as SubscriptionId,
       };
-    case 'state-check':
-      return {
-        kind,
-        nodes: readTexts(reader),
-        learners: readTexts(reader),
-        ...(reader.u8() === 1 && { read: readStateRead(reader) }),
-        ...(reader.u8() === 1 && { copy: { source: reader.text(), recipient: reader.text() } }),
-      };
-    case 'reject-states':
-      return { kind, index: reader.u53(), nodes: readTexts(reader) };
-    case 'state-hashes':
-      return {
-        kind,
-        node: reader.text(),
-        index: reader.u53(),
-        digest: reader.u32(),
-        hashes: readMany(reader, () => ({ machine: reader.u32() as MachineId, hash: reader.text() })),
-      };
-    case 'configure':
-      return { kind, onlyFirst: reader.u8() === 1, limits: readGroupLimits(reader) };
-    case 'advance-time':
-      return { kind };
-    case 'user-turns':
-      return { kind, users: readMany(reader, () => reader.text()) };
-    case 'remove-machine':
-    case 'reuse-machine':
-      return { kind, name: reader.text() };
-    case 'agree-machines':
-      return readUpgrade(reader);
-    case 'hold-upgrades':
-      return { kind, isHeld: reader.u8() === 1 };
-    case 'resolve-messages':
-      return {
-        kind,
-        action: reader.u8() === 1 ? 'retry' : 'discard',
-        selection: readMessageSelection(reader),
-      };
-    case 'repair':
-      return readRepair(reader);
-    case 'linked-repair':
-      return readLinkedRepair(reader);
-    case 'erase':
-      return readErasure(reader);
-    case 'pause':
-      return { kind, isPaused: reader.u8() === 1, machine: reader.u8() === 1 ? reader.text() : undefined };
-    case 'service-reply':
-      return { kind, call: readCalls(reader)[0]! };
-    case 'verdict':
-      return {
-        kind,
-        position: { index: reader.u53(), step: reader.u32() },
-        includesRepeats: reader.u8() === 1,
-        report: readReport(reader),
-      };
+    case LEADER_KIND:
+      throw new DecoraftError(
+        'PermissionDenied',
+        `only the leader may propose ${reader.text().slice(0, 40)}`,
+      );
     default:
-      return readSplitProposal(kind, reader);
-  }
-}
-
-function readUpgrade(reader: ByteReader): UpgradeMachinesProposal {
-  const onlyFirst = reader.u8() === 1;
-  const machines = readMany(reader, () => readMachineDefinition(reader));
-  const replaces = reader.u8() === 1 && machines.map(() => reader.u32());
-  return { kind: 'agree-machines', onlyFirst, machines, ...(replaces && { replaces }) };
-}
-
-function readReport(reader: ByteReader): FaultReport {
-  try {
-    return JSON.parse(reader.text()) as FaultReport;
-  } catch (cause) {
-    throw new DecoraftError('InvalidArgument', 'the report of a verdict is not JSON', { cause });
+      throw new DecoraftError('InvalidArgument', `unknown proposal kind ${code}`);
   }
 }
 
@@ -591,7 +390,7 @@ export function getCalls(proposal: Proposal): readonly Call[] {
 /** Returns the number of commands in an encoded proposal, without decoding them; 1 for other kinds. */
 export function countCommands(proposal: Uint8Array): number {
   const reader = new ByteReader(proposal);
-  return reader.u8() === KIND.command ? readCallCount(reader) : 1;
+  return reader.u8() === CLIENT_KIND.command ? readCallCount(reader) : 1;
 }
 
 const CALL_HEAD_BYTES = 12;
@@ -660,11 +459,11 @@ export function readPositions(reader: ByteReader): readonly SubscriptionPosition
  * An entry is this byte, the time, the leader's applied index, the seed, flags, perhaps the leader's digest at that
  * index, perhaps a principal, and the proposal.
  */
-const ENTRY_FORMAT = 5;
+const ENTRY_FORMAT = 6;
 const SEED_BYTES = 16;
 const HEADER_BYTES = 17 + SEED_BYTES;
 /** The approximate size in the log of an entry that has neither a principal nor a content. */
-export const LEADER_ENTRY_BYTES = 56;
+export const LEADER_ENTRY_BYTES = 76;
 const HAS_PRINCIPAL = 1;
 const DEFERS_WORK = 2;
 const HAS_FIRST_RUN = 4;
@@ -755,11 +554,13 @@ export function readEntryFirstRun(data: Uint8Array): FirstRun | undefined {
   return readFirstRun(new ByteReader(data.subarray(HEADER_BYTES + 1)));
 }
 
-/** Returns the kind of an entry without a principal, as the leader's own entries are. Decodes nothing else. */
+/** Returns the kind of an entry that the leader has proposed for itself, without a principal. Decodes nothing else. */
 export function readLeaderKind(data: Uint8Array): Proposal['kind'] | undefined {
   const flags = data[HEADER_BYTES]!;
   if (data[0] !== ENTRY_FORMAT || flags & HAS_PRINCIPAL) return undefined;
-  return KIND_BY_CODE.get(data[HEADER_BYTES + 1 + (flags & HAS_FIRST_RUN ? FIRST_RUN_BYTES : 0)]!);
+  const start = HEADER_BYTES + 1 + (flags & HAS_FIRST_RUN ? FIRST_RUN_BYTES : 0);
+  if (data[start] !== LEADER_KIND) return undefined;
+  return new ByteReader(data.subarray(start + 1)).text() as Proposal['kind'];
 }
 
 /** Returns the proposal of an entry if it is a verdict. Decodes no other entry. */
@@ -773,15 +574,6 @@ export function readComparison(data: Uint8Array): ComparisonProposal | undefined
   const kind = readLeaderKind(data);
   const isComparison = kind === 'state-check' || kind === 'state-hashes' || kind === 'reject-states';
   return isComparison ? (decodeTimestampedProposal(data).proposal as ComparisonProposal) : undefined;
-}
-
-function writeTexts(writer: ByteWriter, texts: readonly string[]): void {
-  writer.u32(texts.length);
-  for (const text of texts) writer.text(text);
-}
-
-function readTexts(reader: ByteReader): readonly string[] {
-  return readMany(reader, () => reader.text());
 }
 
 const HAS_QUOTAS = 1;

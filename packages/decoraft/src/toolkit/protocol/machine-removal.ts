@@ -1,10 +1,4 @@
-/** The request, the entry and the response of `GROUP_METHOD.removeMachine`. */
-
-export interface MachineRemovalRequest {
-  /** The registered name. */
-  readonly name: string;
-  readonly action: 'preview' | 'remove' | 'reuse';
-}
+/** The entry of `AdminService.removeMachine`, and its preview. */
 
 /** Proposed by the leader for an operator. Has no effect when it is repeated. */
 export interface MachineRemovalProposal {

@@ -1,19 +1,10 @@
 /** The operator's view of messages and timers that have not run. `state-machine/replica/messages/` holds them. */
-import {
-  type ByteReader,
-  type ByteWriter,
-  checkFilters,
-  type ErrorCode,
-  is,
-  type KeyRange,
-  parseOptions,
-} from '../base/index.js';
+import { checkFilters, type ErrorCode, is, type KeyRange, parseOptions } from '../base/index.js';
 
 /** The most records of one list. */
 export const MAX_LISTED_MESSAGES = 100;
 
 /** Their positions are part of the log's format. */
-const STATES = ['waiting', 'failed', 'running'] as const;
 
 /** Selects entities by their keys in an index, or else by their own keys: see `StateMachine.sendEach`. */
 export interface RangeSelection extends Pick<KeyRange, 'max' | 'min' | 'prefix' | 'startsWith'> {
@@ -108,7 +99,7 @@ export interface ResolveMessagesProposal {
 }
 
 /** @throws DecoraftError `InvalidArgument`: a misspelt or undefined condition must not select more. */
-export function writeMessageSelection(writer: ByteWriter, selection: MessageSelection): ByteWriter {
+export function checkMessageSelection(selection: MessageSelection): void {
   const type = is.options<MessageSelection>(
     {
       state: is.oneOf('failed', 'waiting', 'running'),
@@ -121,15 +112,4 @@ export function writeMessageSelection(writer: ByteWriter, selection: MessageSele
   );
   parseOptions('selection', type, selection);
   checkFilters('selection', selection, ['from', 'to', 'command', 'key']);
-  const { command = '', from = 0, key = '', state, to = Number.MAX_SAFE_INTEGER } = selection;
-  return writer.u8(STATES.indexOf(state)).u53(from).u53(to).text(command).text(key);
-}
-
-export function readMessageSelection(reader: ByteReader): MessageSelection {
-  const state = STATES[reader.u8()] ?? 'waiting';
-  const from = reader.u53();
-  const to = reader.u53();
-  const command = reader.text();
-  const key = reader.text();
-  return { state, from, to, ...(command !== '' && { command }), ...(key !== '' && { key }) };
 }

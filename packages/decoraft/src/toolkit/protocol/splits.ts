@@ -1,7 +1,7 @@
 /**
  * A split divides the entities of a group by the hashes of their partitions, called slots. The groups form a tree:
  * each child holds slots that its parent has held before. The root keeps the name that users know, the single
- * machines, the named subscriptions, and the life cycle of sessions. `state-machine/features/split/` has the algorithm.
+ * machines, the named subscriptions, and the life cycle of sessions. `features/split/` has the algorithm.
  */
 import {
   type ByteReader,
@@ -107,7 +107,6 @@ export interface QueueProgress {
  * consumer, so each kind has its own, and neither delays the `state`: entities, sessions and settings.
  */
 export type Lane = 'state' | 'messages' | 'events';
-const LANES: readonly Lane[] = ['state', 'messages', 'events'];
 
 /** A piece of an item in a queue between two groups. Most items have one. */
 export interface ItemPart {
@@ -121,14 +120,14 @@ export interface ItemPart {
 
 /** Proposed by the leader: starts to copy the entities from the slot `from` on to a new group. */
 interface StartSplitProposal {
-  readonly kind: 'split';
+  readonly kind: 'split.start';
   readonly group: string;
   readonly from: number;
 }
 
 /** Proposed by the leader for the leader of the neighbour `group`: the start of its queue. */
 export interface DeliverProposal {
-  readonly kind: 'deliver';
+  readonly kind: 'split.deliver';
   readonly group: string;
   readonly lane: Lane;
   readonly parts: readonly ItemPart[];
@@ -146,32 +145,15 @@ export interface Receipt {
 
 /** Proposed by the leader when the neighbour `group` has committed a delivery. */
 export interface DeliveredProposal extends Pick<Receipt, 'tables' | 'through'> {
-  readonly kind: 'delivered';
+  readonly kind: 'split.confirm';
   readonly group: string;
   readonly lane: Lane;
 }
 
 export type SplitProposal = StartSplitProposal | DeliverProposal | DeliveredProposal;
 
-export function writeSplitProposal(writer: ByteWriter, proposal: SplitProposal): ByteWriter {
-  writer.text(proposal.group);
-  if (proposal.kind === 'split') return writer.u53(proposal.from);
-  writer.u8(LANES.indexOf(proposal.lane));
-  return proposal.kind === 'deliver'
-    ? writeItemParts(writer, proposal.parts)
-    : writer.u53(proposal.through).text(proposal.tables);
-}
-
-export function readSplitProposal(kind: SplitProposal['kind'], reader: ByteReader): SplitProposal {
-  const group = reader.text();
-  if (kind === 'split') return { kind, group, from: reader.u53() };
-  const code = reader.u8();
-  const lane = LANES[code];
-  if (!lane) throw new DecoraftError('InvalidArgument', `unknown lane number ${code}`);
-  return kind === 'deliver'
-    ? { kind, group, lane, parts: readItemParts(reader) }
-    : { kind, group, lane, through: reader.u53(), tables: reader.text() };
-}
+export const isSplitProposal = (proposal: { readonly kind: string }): proposal is SplitProposal =>
+  proposal.kind.startsWith('split.');
 
 export function writeItemParts(writer: ByteWriter, parts: readonly ItemPart[]): ByteWriter {
   writer.u32(parts.length);

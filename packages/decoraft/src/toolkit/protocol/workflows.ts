@@ -1,4 +1,4 @@
-/** The parts of a workflow that the generator, nodes and clients agree on: see `state-machine/features/workflows/`. */
+/** The parts of a workflow that the generator, nodes and clients agree on: see `features/workflows/engine/`. */
 import { DecoraftError, hasCode } from '../base/index.js';
 import type { StableError } from './messages.js';
 

@@ -30,21 +30,15 @@
  * - The rest of `replica/` joins all of those. Start with `replica-core.ts`, which applies entries.
  *   - `calls/` checks calls, and runs commands and queries, from `run-command.ts`.
  *   - `snapshot/` saves and restores the state, from `replica-view.ts`.
- * - `features/`, one folder each:
+ * - `features/`: the parts that every group has. They attach to the same seams as the optional ones in `src/features/`.
  *   - `keys/`: idempotency keys.
- *   - `named/`: subscriptions that outlive sessions.
  *   - `rollback/`: chooses the earlier releases to which an operator switches back.
  *   - `removal/`: deletes a machine with its data.
  *   - `access/`: decides which users may touch a key.
  *   - `checks/`: finds mistakes in machines, and replicas that differ.
- *   - `repair/`: finds and replaces the entities that a bad release has damaged. Start with `feature.ts`.
- *   - `erasure/`: finds, exports and erases the data of a user. Start with `index.ts`.
  *   - `space/`: finds out whether a command adds data, for a full node. Start with `trial.ts`.
  *   - `operator/`: edits of single values, calls of internal commands, and imports.
- *   - `pauses/`: the machines whose timers, messages and runs an operator has stopped.
- *   - `split/`: divides the entities among groups. Start with `split.ts`.
- *   - `workflows/`: runs that continue after any failure. Start with `feature.ts`.
- * - `replica.ts` lists the features.
+ * - `replica.ts` attaches both kinds.
  */
 export {
   cmd,
@@ -152,11 +146,13 @@ export {
 export { checkProgram } from './modules/check.js';
 export { loadProgram, type ReleasedProgram } from './modules/load.js';
 export type { Project } from './replica/machines/versioned-machine.js';
-export { Replica, type ReplicaOptions } from './replica.js';
+export { type FeatureClass, Replica, type ReplicaOptions } from './replica.js';
 export type { Section } from './replica/common/sections.js';
 export type { CommandListener } from './replica/calls/run-command.js';
 export type { CommandPosition } from './replica/common/position.js';
+export type { NamedTopics } from './replica/registry/seams.js';
 export { countReplyBytes, type Session } from './replica/sessions/sessions.js';
+export type { ReplicaSnapshotHeader } from './replica/snapshot/replica-snapshot.js';
 export { type ReplicaView, verifySnapshot } from './replica/snapshot/replica-view.js';
 export {
   decodeSnapshotHead,
@@ -176,14 +172,6 @@ export { getOriginal } from './replica/machines/released-instance.js';
 export type { InspectedTable, StateInspector } from './replica/registry/inspector.js';
 export { describeUpgrade } from './replica/machines/table-changes.js';
 export {
-  Candidate,
-  type CandidateOptions,
-  type DescribedCall,
-  type KeyDifference,
-  type OutputDifference,
-} from './features/repair/candidate.js';
-export { cloneMachine } from './features/repair/shadow.js';
-export {
   checkImportedData,
   decodeImportedData,
   encodeImportedData,
@@ -202,34 +190,7 @@ export type { UserRuns } from './replica/messages/group-ledger.js';
 export type { QuotaWarning } from './replica/common/quota-warnings.js';
 export { CacheBudget } from '../rows/index.js';
 export { getUser } from '../base/index.js';
-export { encodeErrorReply, HopelessStep } from './features/workflows/hopeless-step.js';
-export type { StepQuery } from './features/workflows/step-query.js';
-export {
-  findReadyCall,
-  getStuckMs,
-  getTarget,
-  isPending,
-  type Journal,
-  type ServiceCall,
-  type Step,
-} from './features/workflows/journal.js';
-export { pauseSnapshot } from './features/pauses/pauses.js';
-export type { StepReply } from './features/workflows/step-replies.js';
 // The declarations of a user's workflow name these types if a method has no return type.
-export type {
-  CallStep,
-  ChildSteps,
-  CommandSteps,
-  Continuation,
-  Fork,
-  MachineSteps,
-  QuerySteps,
-  ServiceStepOptions,
-  ServiceSteps,
-  StepRequest,
-  Steps,
-} from './features/workflows/steps.js';
-export { signal, type SignalOptions, Workflow, workflow } from './features/workflows/workflow.js';
 export {
   CallFailed,
   type CallSupervisor,

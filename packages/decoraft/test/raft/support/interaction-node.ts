@@ -1,6 +1,6 @@
-import type { Configuration, ConfigurationChange, Entry, Message } from '../../../src/raft/index.js';
-import { createConfiguration, toIndex, type NodeId, Raft, toTerm } from '../../../src/raft/index.js';
-import type { RaftOptions, Ready } from '../../../src/raft/index.js';
+import type { Configuration, ConfigurationChange, Entry, Message } from '../../../src/toolkit/raft/index.js';
+import { createConfiguration, toIndex, type NodeId, Raft, toTerm } from '../../../src/toolkit/raft/index.js';
+import type { RaftOptions, Ready } from '../../../src/toolkit/raft/index.js';
 import {
   describeConfiguration,
   describeEntry,

@@ -1,6 +1,12 @@
-import type { ConfigurationChange, Entry, Message, NodeId, SingleChange } from '../../../src/raft/index.js';
-import { type Configuration, decodeConfigurationChange, nodeId } from '../../../src/raft/index.js';
-import { type PeerStatus, type Role, type SnapshotMetadata } from '../../../src/raft/index.js';
+import type {
+  ConfigurationChange,
+  Entry,
+  Message,
+  NodeId,
+  SingleChange,
+} from '../../../src/toolkit/raft/index.js';
+import { type Configuration, decodeConfigurationChange, nodeId } from '../../../src/toolkit/raft/index.js';
+import { type PeerStatus, type Role, type SnapshotMetadata } from '../../../src/toolkit/raft/index.js';
 
 /** Translates our terms to those of etcd's interaction scripts. Its servers are numbers, and 0 means none. */
 

@@ -1,5 +1,5 @@
-import type { Message, NodeId, TransferResult } from '../../../src/raft/index.js';
-import { toIndex, nodeId } from '../../../src/raft/index.js';
+import type { Message, NodeId, TransferResult } from '../../../src/toolkit/raft/index.js';
+import { toIndex, nodeId } from '../../../src/toolkit/raft/index.js';
 import { InteractionNode } from './interaction-node.js';
 import { type Command, isChange, createNodeOptions, parse } from './interaction-script.js';
 import { describeEntry, describeMessage, describeProgress } from './interaction-text.js';

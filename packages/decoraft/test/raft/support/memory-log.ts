@@ -6,8 +6,8 @@ import type {
   LogReader,
   SnapshotMetadata,
   Term,
-} from '../../../src/raft/index.js';
-import { toIndex, NO_NODE, toTerm } from '../../../src/raft/index.js';
+} from '../../../src/toolkit/raft/index.js';
+import { toIndex, NO_NODE, toTerm } from '../../../src/toolkit/raft/index.js';
 
 const ZERO: HardState = { term: toTerm(0), vote: NO_NODE, commit: toIndex(0) };
 

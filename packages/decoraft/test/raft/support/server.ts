@@ -8,8 +8,8 @@ import type {
   ReadState,
   Ready,
   SnapshotMetadata,
-} from '../../../src/raft/index.js';
-import { Raft } from '../../../src/raft/index.js';
+} from '../../../src/toolkit/raft/index.js';
+import { Raft } from '../../../src/toolkit/raft/index.js';
 import { type Image, Machine } from './machine.js';
 import { type Disk, EMPTY_DISK, MemoryLog } from './memory-log.js';
 

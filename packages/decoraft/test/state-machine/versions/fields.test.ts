@@ -1,13 +1,13 @@
 import { describe, expect, it } from 'vitest';
-import type { Proposal } from '../../../src/protocol/index.js';
-import { machineId, encodeOperationTable } from '../../../src/protocol/index.js';
+import type { Proposal } from '../../../src/toolkit/protocol/index.js';
+import { machineId, encodeOperationTable } from '../../../src/toolkit/protocol/index.js';
 import {
   cmd,
   defineOperations,
   Replica,
   type StateMachine as Machine,
   StateMachine,
-} from '../../../src/state-machine/index.js';
+} from '../../../src/toolkit/state-machine/index.js';
 import { jsonCodec, createTable } from '../fixtures.js';
 import { add, apply, applyAll, OPEN, said } from './agreeing.js';
 

@@ -1,6 +1,13 @@
 import { defineMigration, defineRelease } from '../../../../../test/support/releases.js';
-import type { OperationTable } from '../../../src/protocol/index.js';
-import { cmd, defineOperations, event, qry, StateMachine, sub } from '../../../src/state-machine/index.js';
+import type { OperationTable } from '../../../src/toolkit/protocol/index.js';
+import {
+  cmd,
+  defineOperations,
+  event,
+  qry,
+  StateMachine,
+  sub,
+} from '../../../src/toolkit/state-machine/index.js';
 import { createTable } from '../fixtures.js';
 
 const text = { kind: 'string' } as const;

@@ -7,13 +7,13 @@ import {
   type Proposal,
   type Schema,
   encodeOperationTable,
-} from '../../../src/protocol/index.js';
+} from '../../../src/toolkit/protocol/index.js';
 import {
   defineOperations,
   getOperations,
   Replica,
   removeSessions,
-} from '../../../src/state-machine/index.js';
+} from '../../../src/toolkit/state-machine/index.js';
 import { call, jsonCodec } from '../fixtures.js';
 import {
   add,

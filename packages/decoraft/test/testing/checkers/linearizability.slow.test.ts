@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { seededRandom } from '../../../src/base/index.js';
+import { seededRandom } from '../../../src/toolkit/base/index.js';
 import {
   checkLinearizability,
   type CounterInput,

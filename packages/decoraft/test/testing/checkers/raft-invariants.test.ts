@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { Message } from '../../../src/raft/index.js';
+import type { Message } from '../../../src/toolkit/raft/index.js';
 import { InvariantViolated, type NodeObservation, RaftInvariants } from '../../../src/testing/index.js';
 import { acknowledged, campaigned, drawnNode as node, granted } from './support/drawn-node.js';
 

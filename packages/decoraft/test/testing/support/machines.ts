@@ -1,7 +1,7 @@
-import { stableHash } from '../../../src/base/index.js';
-import { type CallOptions, type Cluster, MachineClient } from '../../../src/client/index.js';
-import { type OperationId } from '../../../src/protocol/index.js';
-import { cmd, defineOperations, qry, StateMachine } from '../../../src/state-machine/index.js';
+import { stableHash } from '../../../src/toolkit/base/index.js';
+import { type CallOptions, type Cluster, MachineClient } from '../../../src/toolkit/client/index.js';
+import { type OperationId } from '../../../src/toolkit/protocol/index.js';
+import { cmd, defineOperations, qry, StateMachine } from '../../../src/toolkit/state-machine/index.js';
 
 const operationId = (name: string): OperationId => stableHash(name) as OperationId;
 const NUMBER = { kind: 'number' } as const;

@@ -4,7 +4,7 @@
  * with `replacesSource`, the ID of a restored cluster names the history that it came from. Others are never
  * deleted: a cluster that has lost all disks must not destroy the backup that could save it.
  */
-import { DEFAULT_GROUP, getRootGroup, getSuccessorPrefix } from '../protocol/index.js';
+import { DEFAULT_GROUP, getRootGroup, getSuccessorPrefix } from '../../../toolkit/protocol/index.js';
 import type { Archive } from './archive.js';
 import { type History, isUnreadable } from './history.js';
 import { listSegmentsSince } from './resume.js';

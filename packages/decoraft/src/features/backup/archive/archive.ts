@@ -1,5 +1,5 @@
-import { DecoraftError, type Random, systemClock } from '../base/index.js';
-import { DEFAULT_GROUP } from '../protocol/index.js';
+import { DecoraftError, type Random, systemClock } from '../../../toolkit/base/index.js';
+import { DEFAULT_GROUP } from '../../../toolkit/protocol/index.js';
 import {
   isVolumeFile,
   isObjectStore,
@@ -7,7 +7,7 @@ import {
   type ObjectStoreOptions,
   openObjectStore,
   TimedStore,
-} from '../storage/index.js';
+} from '../../../toolkit/storage/index.js';
 import { Envelope } from './envelope.js';
 import { ErasureRecords } from './erasure-records.js';
 import { History } from './history.js';

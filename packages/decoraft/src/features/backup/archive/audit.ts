@@ -1,4 +1,4 @@
-import { DecoraftError } from '../base/index.js';
+import { DecoraftError } from '../../../toolkit/base/index.js';
 import type { History } from './history.js';
 import { followChain, getCost, getSnapshotKey, type SegmentObject, type SnapshotObject } from './layout.js';
 import { listSegmentsSince } from './resume.js';

@@ -1,5 +1,5 @@
-import { DecoraftError } from '../base/index.js';
-import type { Entry } from '../raft/index.js';
+import { DecoraftError } from '../../../toolkit/base/index.js';
+import type { Entry } from '../../../toolkit/raft/index.js';
 import type { ArchivedSegment, History } from './history.js';
 import {
   findRanges,

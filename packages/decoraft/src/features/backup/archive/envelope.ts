@@ -6,8 +6,8 @@ import {
   concatBytes,
   DecoraftError,
   NO_BYTES,
-} from '../base/index.js';
-import { crc32, unknownFormat } from '../storage/index.js';
+} from '../../../toolkit/base/index.js';
+import { crc32, unknownFormat } from '../../../toolkit/storage/index.js';
 
 const MAGIC = new TextEncoder().encode('DECOARCH');
 const FORMAT_VERSION = 3;

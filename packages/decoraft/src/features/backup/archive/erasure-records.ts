@@ -1,6 +1,6 @@
-import { concatBytes, hash128 } from '../base/index.js';
-import type { ErasureRecord } from '../protocol/index.js';
-import type { ObjectStore } from '../storage/index.js';
+import { concatBytes, hash128 } from '../../../toolkit/base/index.js';
+import type { ErasureRecord } from '../../../toolkit/protocol/index.js';
+import type { ObjectStore } from '../../../toolkit/storage/index.js';
 import type { Envelope } from './envelope.js';
 
 const NAME = /^(\d{16})-[\da-f]{32}\.erasure$/;

@@ -1,7 +1,7 @@
-import { ByteReader, ByteWriter, concatBytes, hasCode } from '../base/index.js';
-import { readEntryTime } from '../protocol/index.js';
-import { type Entry, type SnapshotMetadata, toIndex, toTerm } from '../raft/index.js';
-import type { ExportedSnapshot, ObjectStore } from '../storage/index.js';
+import { ByteReader, ByteWriter, concatBytes, hasCode } from '../../../toolkit/base/index.js';
+import { advanceLogTime } from '../../../toolkit/host/index.js';
+import { type Entry, type SnapshotMetadata, toIndex, toTerm } from '../../../toolkit/raft/index.js';
+import type { ExportedSnapshot, ObjectStore } from '../../../toolkit/storage/index.js';
 import type { Envelope } from './envelope.js';
 import {
   CLOCK_FOLDER,
@@ -265,9 +265,4 @@ function getKey(object: SnapshotObject | SegmentObject | ClockMark): string {
 
 async function readHead<Fields>(frames: AsyncIterator<Uint8Array>): Promise<ObjectOrigin & Fields> {
   return JSON.parse(new TextDecoder().decode((await frames.next()).value)) as ObjectOrigin & Fields;
-}
-
-/** Returns the log time after `entry`, given the time before it. Raft's own entries have no time. */
-export function advanceLogTime(timeMs: number, { data, kind }: Entry): number {
-  return kind === 'normal' && data.length > 0 ? Math.max(timeMs, Math.ceil(readEntryTime(data))) : timeMs;
 }

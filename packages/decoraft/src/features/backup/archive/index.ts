@@ -20,7 +20,7 @@
 export { type Archive, type ArchiveOptions, assertLocation, isUrl, openArchive } from './archive.js';
 export type { ErasureRecords } from './erasure-records.js';
 export { type Catalog, readCatalog } from './catalog.js';
-export { advanceLogTime, isUnreadable, type ArchivedSnapshot, type History } from './history.js';
+export { isUnreadable, type ArchivedSnapshot, type History } from './history.js';
 export type { RestorableRange, SegmentObject, SnapshotObject } from './layout.js';
 export {
   type AddEntries,

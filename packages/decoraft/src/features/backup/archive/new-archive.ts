@@ -1,14 +1,14 @@
 import { fileURLToPath, pathToFileURL } from 'node:url';
-import { DecoraftError, systemRandom } from '../base/index.js';
-import { DEFAULT_GROUP } from '../protocol/index.js';
-import type { Entry } from '../raft/index.js';
+import { DecoraftError, systemRandom } from '../../../toolkit/base/index.js';
+import { DEFAULT_GROUP } from '../../../toolkit/protocol/index.js';
+import type { Entry } from '../../../toolkit/raft/index.js';
 import {
   crc32,
   type ExportedSnapshot,
   getPathKind,
   makeDirectory,
   type ObjectStore,
-} from '../storage/index.js';
+} from '../../../toolkit/storage/index.js';
 import { type Archive, type ArchiveOptions, isUrl, openArchive } from './archive.js';
 
 /** A snapshot that a node sends. */

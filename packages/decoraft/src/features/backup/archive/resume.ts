@@ -1,6 +1,6 @@
-import { areEqualBytes, getErrorMessage, hasCode, type Logger } from '../base/index.js';
-import { type Entry, type LogStore, toIndex } from '../raft/index.js';
-import type { NodeLog } from '../storage/index.js';
+import { areEqualBytes, getErrorMessage, hasCode, type Logger } from '../../../toolkit/base/index.js';
+import { type Entry, type LogStore, toIndex } from '../../../toolkit/raft/index.js';
+import type { NodeLog } from '../../../toolkit/storage/index.js';
 import { type History, isUnreadable } from './history.js';
 import { followChain, type SegmentObject, type SnapshotObject } from './layout.js';
 

@@ -8,15 +8,16 @@ import {
   Semaphore,
   sleep,
   stableHash,
-} from '../base/index.js';
-import { DEFAULT_GROUP } from '../protocol/index.js';
-import { toIndex } from '../raft/index.js';
-import { type ExportedSnapshot, exportSnapshot } from '../storage/index.js';
+} from '../../../toolkit/base/index.js';
+import { advanceLogTime } from '../../../toolkit/host/index.js';
+import { DEFAULT_GROUP } from '../../../toolkit/protocol/index.js';
+import { toIndex } from '../../../toolkit/raft/index.js';
+import { type ExportedSnapshot, exportSnapshot } from '../../../toolkit/storage/index.js';
 import { deleteAncestors } from './ancestors.js';
 import type { Archive } from './archive.js';
 import { Auditor } from './audit.js';
 import { advanceRetention, markTime } from './clock-jumps.js';
-import { advanceLogTime, type History, isUnreadable, type ObjectOrigin } from './history.js';
+import { type History, isUnreadable, type ObjectOrigin } from './history.js';
 import { getCost, type SegmentObject, type SnapshotObject } from './layout.js';
 import { type BackupSource, findOwnHistory, type HistoryEnd, readEntry } from './resume.js';
 import { deleteExpired, getMaxBackupAgeMs, getReviewMs, getSnapshotIntervalMs } from './retention.js';

@@ -9,19 +9,9 @@ rpc readFrom(id: string, method: string, encodedArgs: Uint8Array): Uint8Array
 rpc sample(group: string): MethodSample
 rpc commands(group: string, text: string, onlyFailed: boolean, showsHousekeeping?: boolean): CommandRecord[]
 rpc timers(group: string): TimerList
-rpc setPaused(group: string, machine: string, isPaused: boolean): void
 rpc readValue(group: string, path: string[]): EditableValue | undefined
 rpc messages(group: string, selection: MessageSelection): MessageList
-rpc resolveMessages(group: string, action: "retry" | "discard", selection: MessageSelection): void
-rpc faults(group: string): GroupFaults
 rpc versions(group: string): VersionList
-rpc rollBack(group: string, request: RollbackRequest): RollbackStep[]
-rpc promote(group: string, id: string): void
-rpc remove(group: string, id: string): void
-rpc transfer(group: string, id: string): void
-rpc holdUpgrades(group: string, isHeld: boolean): void
-rpc endSessions(group: string, principal: string): void
-type CallPosition = { index: number; step: number }
 type CallRecord = { key: string; name: string; args: string; principal: string | undefined; timeMs: number }
 type CommandRecord = { key: string; name: string; args: string; principal: string | undefined; timeMs: number;
   index: number; term: number; session: number | undefined; isMessage: boolean; hasFailed: boolean;
@@ -33,10 +23,6 @@ type ErrorCode = "AlreadyExists" | "Behind" | "Cancelled" | "ClusterMismatch" | 
   "InvalidArgument" | "Moved" | "NoLeader" | "NoSpace" | "NotFound" | "NotLeader" | "NotMember" |
   "Overloaded" | "PermissionDenied" | "ResourceExhausted" | "ResultTooLarge" | "SchemaMismatch" |
   "SessionExpired" | "SubscriptionOverflow" | "Unauthenticated" | "Unavailable" | "Unimplemented"
-type FaultReport = { session?: number | undefined; args: string; method: string; user?: string | undefined;
-  key?: string | undefined; argumentsHash?: number | undefined; cause: Resource | "crash"; limitMs: number;
-  hadShortLimit?: boolean; stack: string; hasEndedProcess?: boolean }
-type GroupFaults = { undecided: UndecidedCall | undefined; failed: ReportedCall[]; unreachable: string[] }
 type GroupRecord = { name: string; leader: string | undefined; term: number; commitIndex: number;
   members: MemberProgress[]; backupAgeMs: number | undefined; backupUrl: string | undefined;
   problems: string[]; messages: { failed: number; waiting: number }; pausedMachines: string[];
@@ -55,19 +41,7 @@ type MethodRecord = { name: string; kind: "cmd" | "qry" | "live" | "rule" | "rpc
   undefined; buckets: { boundMs: number; count: number }[] }
 type MethodSample = { atMs: number; methods: MethodRecord[] }
 type NodeRecord = { id: string; groups: GroupRecord[]; placesGroups?: boolean }
-type ReportedCall = { session?: number | undefined; args: string; timeMs: number; index?: number | undefined;
-  node?: string | undefined; method: string; user?: string | undefined; key?: string | undefined;
-  argumentsHash?: number | undefined; cause: Resource | "crash"; limitMs: number; hadShortLimit?: boolean;
-  stack: string; hasEndedProcess?: boolean }
-type Resource = "time" | "memory" | "stack"
-type RollbackRequest = { application?: string | undefined; to?: number | "newest" | undefined;
-  isDryRun?: boolean | undefined }
-type RollbackStep = { application: string; from: number; to: number; isCancellation: boolean;
-  deployedAtMs: number; notes: string[]; refusal?: string | undefined }
-type TimerList = { count: number; nowMs: number; next: CallRecord[]; machines: { name: string;
-  isPaused: boolean }[] }
-type UndecidedCall = { position: CallPosition; report: FaultReport | undefined; missingTerms: number[];
-  silentMembers: string[]; waitedMs: number }
+type TimerList = { count: number; nowMs: number; next: CallRecord[] }
 type VersionList = { isHeld: boolean; applications: VersionRecord[] }
 type VersionRecord = { rolledBackFrom: number | undefined; name: string; machines: string[]; failure: string |
   undefined; running: number | undefined; waiting: number | undefined; staged: { isBlocked: boolean;

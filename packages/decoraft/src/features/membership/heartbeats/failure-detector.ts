@@ -1,4 +1,4 @@
-import { type Clock, getErrorMessage, type Logger, type Timer } from '../../base/index.js';
+import { type Clock, getErrorMessage, type Logger, type Timer } from '../../../toolkit/base/index.js';
 import type { MemberIncarnation, MemberRecord, SilentMember } from '../records.js';
 import type { MemberRegistry } from '../registry/member-registry.machine.js';
 import type { MembershipRaft } from './heartbeats.service.js';

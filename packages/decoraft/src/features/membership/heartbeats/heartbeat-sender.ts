@@ -1,5 +1,5 @@
-import { type Clock, DecoraftError, hasCode, type Timer } from '../../base/index.js';
-import type { Cluster } from '../../client/index.js';
+import { type Clock, DecoraftError, hasCode, type Timer } from '../../../toolkit/base/index.js';
+import type { Cluster } from '../../../toolkit/client/index.js';
 import type { LeaseInstant, MemberLease } from '../lease.js';
 import { type HeartbeatResponse, heartbeatServiceName, type MemberIncarnation } from '../records.js';
 import { HeartbeatsClient } from './generated/heartbeats.client.js';

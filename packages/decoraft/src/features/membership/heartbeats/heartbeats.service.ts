@@ -1,8 +1,8 @@
-import { DecoraftError } from '../../base/index.js';
-import type { Dialer, Service } from '../../rpc/index.js';
-import { Refusal } from '../../rpc/index.js';
-import { rpc, RpcService } from '../../service/index.js';
-import type { StateMachine } from '../../state-machine/index.js';
+import { DecoraftError } from '../../../toolkit/base/index.js';
+import type { Dialer, Service } from '../../../toolkit/rpc/index.js';
+import { Refusal } from '../../../toolkit/rpc/index.js';
+import { rpc, RpcService } from '../../../toolkit/service/index.js';
+import type { StateMachine } from '../../../toolkit/state-machine/index.js';
 import type { HeartbeatResponse, MemberIncarnation } from '../records.js';
 import type { MemberRegistry } from '../registry/member-registry.machine.js';
 import type { FailureDetector } from './failure-detector.js';

@@ -1,5 +1,5 @@
-import { compareText, DecoraftError, unreachable } from '../../base/index.js';
-import { cmd, event, qry, StateMachine, sub } from '../../state-machine/index.js';
+import { compareText, DecoraftError, unreachable } from '../../../toolkit/base/index.js';
+import { cmd, event, qry, StateMachine, sub } from '../../../toolkit/state-machine/index.js';
 import type {
   GroupChange,
   GroupLeaderChange,

@@ -1,4 +1,4 @@
-import { compareText, DecoraftError, unreachable } from '../../base/index.js';
+import { compareText, DecoraftError, unreachable } from '../../../toolkit/base/index.js';
 import type {
   GroupMemberChange,
   GroupRecord,

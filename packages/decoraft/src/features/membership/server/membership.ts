@@ -6,9 +6,9 @@ import {
   type Random,
   systemClock,
   systemRandom,
-} from '../../base/index.js';
-import { type Cluster, connect } from '../../client/index.js';
-import { type Dialer, toUrgentService } from '../../rpc/index.js';
+} from '../../../toolkit/base/index.js';
+import { type Cluster, connect } from '../../../toolkit/client/index.js';
+import { type Dialer, toUrgentService } from '../../../toolkit/rpc/index.js';
 import { FailureDetector } from '../heartbeats/failure-detector.js';
 import { HeartbeatsClient } from '../heartbeats/generated/heartbeats.client.js';
 import '../heartbeats/generated/operations.js';

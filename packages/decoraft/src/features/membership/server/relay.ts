@@ -1,5 +1,5 @@
-import { DecoraftError } from '../../base/index.js';
-import type { Cluster } from '../../client/index.js';
+import { DecoraftError } from '../../../toolkit/base/index.js';
+import type { Cluster } from '../../../toolkit/client/index.js';
 import { HeartbeatsClient } from '../heartbeats/generated/heartbeats.client.js';
 import type { RelayHeartbeat } from '../heartbeats/heartbeats.service.js';
 import { heartbeatServiceName } from '../records.js';

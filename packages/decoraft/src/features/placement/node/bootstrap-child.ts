@@ -1,9 +1,13 @@
-import { BOOTSTRAP_TERM, encodeNodeSnapshotHeader } from '../../host/index.js';
-import type { SplitRecord } from '../../placement/index.js';
-import { encodeMembershipSnapshot, type MemberAddress, memberRecord } from '../../protocol/index.js';
-import { createConfiguration, type LogStore, nodeId, toIndex } from '../../raft/index.js';
-import { createChildSnapshot } from '../../state-machine/features/split/index.js';
-import { beginWithSnapshot } from '../../storage/index.js';
+import { BOOTSTRAP_TERM, encodeNodeSnapshotHeader } from '../../../toolkit/host/index.js';
+import {
+  encodeMembershipSnapshot,
+  type MemberAddress,
+  memberRecord,
+} from '../../../toolkit/protocol/index.js';
+import { createConfiguration, type LogStore, nodeId, toIndex } from '../../../toolkit/raft/index.js';
+import { createChildSnapshot } from '../../split/index.js';
+import { beginWithSnapshot } from '../../../toolkit/storage/index.js';
+import type { SplitRecord } from '../records.js';
 
 /** Like `bootstrapLog`, for a group that a split creates. Every founder writes the same bytes. */
 export function bootstrapChild(

@@ -1,7 +1,7 @@
-import { sleep, unreachable } from '../../base/index.js';
-import type { HostPorts, RaftNode } from '../../host/index.js';
-import { findNextChange, type MemberChange, type MemberChangeInput } from '../../placement/index.js';
-import { getNodeName } from '../../protocol/index.js';
+import { sleep, unreachable } from '../../../toolkit/base/index.js';
+import type { HostPorts, RaftNode } from '../../../toolkit/host/index.js';
+import { getNodeName } from '../../../toolkit/protocol/index.js';
+import { findNextChange, type MemberChange, type MemberChangeInput } from '../member-change.js';
 
 /** A member that lags by more than this time is not ready. */
 const MAX_LAG_MS = 500;

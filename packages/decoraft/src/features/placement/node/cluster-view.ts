@@ -1,20 +1,14 @@
-import { DecoraftError } from '../../base/index.js';
-import { type Cluster, connect } from '../../client/index.js';
-import { isLost } from '../../host/index.js';
-import {
-  type GroupPlacement,
-  PLACEMENT_NAME,
-  PlacementServiceClient,
-  type PlacementTable,
-  PlacementTableClient,
-  type SplitRecord,
-} from '../../placement/index.js';
-import { DEFAULT_GROUP, groupServiceName } from '../../protocol/index.js';
-import { serviceId } from '../../rpc/index.js';
-import type { RpcServer } from '../../rpc/server/index.js';
-import { LeaderClient } from '../group/leader-client.js';
-import type { NodePorts } from '../group/options.js';
-import type { RaftService } from '../group/raft-service.js';
+import { DecoraftError } from '../../../toolkit/base/index.js';
+import { type Cluster, connect } from '../../../toolkit/client/index.js';
+import { isLost } from '../../../toolkit/host/index.js';
+import { DEFAULT_GROUP, groupServiceName } from '../../../toolkit/protocol/index.js';
+import { serviceId } from '../../../toolkit/rpc/index.js';
+import type { RpcServer } from '../../../toolkit/rpc/server/index.js';
+import { LeaderClient, type NodePorts, type RaftService } from '../../../toolkit/server/index.js';
+import { PlacementServiceClient } from '../generated/placement-service.client.js';
+import { PlacementTableClient } from '../generated/placement-table.client.js';
+import type { PlacementTable } from '../placement-table.machine.js';
+import { type GroupPlacement, PLACEMENT_NAME, type SplitRecord } from '../records.js';
 
 const TABLE_TIMEOUT_MS = 5_000;
 

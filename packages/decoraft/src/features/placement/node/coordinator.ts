@@ -1,14 +1,8 @@
-import { getErrorMessage, type Logger, ThrottledLogger } from '../../base/index.js';
-import type { HostPorts, RaftNode } from '../../host/index.js';
-import {
-  chooseVoters,
-  type GroupPlacement,
-  isMoving,
-  PLACEMENT_NAME,
-  plan,
-  type PlannedNode,
-} from '../../placement/index.js';
-import type { GroupMember } from '../../protocol/index.js';
+import { getErrorMessage, type Logger, ThrottledLogger } from '../../../toolkit/base/index.js';
+import type { HostPorts, RaftNode } from '../../../toolkit/host/index.js';
+import type { GroupMember } from '../../../toolkit/protocol/index.js';
+import { chooseVoters, plan, type PlannedNode } from '../planner.js';
+import { type GroupPlacement, isMoving, PLACEMENT_NAME } from '../records.js';
 import type { ClusterView, TableCopy } from './cluster-view.js';
 import type { Declarations } from './declarations.js';
 import { findReadyMembers, guessNextChange, makeNextChange } from './change-members.js';

@@ -1,15 +1,16 @@
-import { backoff, DecoraftError, getErrorMessage, sleep, type Wait } from '../../base/index.js';
-import type { Duty, RaftNode } from '../../host/index.js';
+import { backoff, DecoraftError, getErrorMessage, sleep, type Wait } from '../../../toolkit/base/index.js';
+import type { Duty, RaftNode } from '../../../toolkit/host/index.js';
 import {
+  type DeliverProposal,
   encodeProposal,
-  GROUP_METHOD,
   type Lane,
   MAX_PART_BYTES,
-  type Proposal,
   type Receipt,
-} from '../../protocol/index.js';
-import { decodeValue } from '../../rpc/index.js';
-import type { GroupStatus } from '../group/group-status.js';
+  type SplitProposal,
+} from '../../../toolkit/protocol/index.js';
+import { decodeValue } from '../../../toolkit/rpc/index.js';
+import type { GroupStatus } from '../../../toolkit/server/index.js';
+import { DELIVER_METHOD, Split } from '../../split/index.js';
 import type { ClusterView } from './cluster-view.js';
 
 /** The limits of one delivery, which is one entry of the receiver. */
@@ -71,18 +72,19 @@ export class Courier implements Duty {
   /** Starts a split that the table lists, or reports that this group has received its slots. */
   #findTask(node: RaftNode): (() => Promise<unknown>) | undefined {
     const { group } = this.#group;
-    const { machines, split } = node.replica;
+    const { machines } = node.replica;
+    const split = node.replica.get(Split);
     const { unfinishedSplits } = this.#view.table;
     if (!split.isReady || machines.activations.semanticsVersion === undefined) return undefined;
     if (unfinishedSplits.some(({ name }) => name === group))
       return async () => (await this.#view.connectToTable()).finishSplit(group);
     const child = unfinishedSplits.find((other) => other.split.parent === group);
     if (!child || split.findLink(child.name)) return undefined;
-    return () => propose(node, { kind: 'split', group: child.name, from: child.split.from });
+    return () => propose(node, { kind: 'split.start', group: child.name, from: child.split.from });
   }
 
   #deliverAll(): void {
-    const split = this.#leader?.replica.split;
+    const split = this.#leader?.replica.get(Split);
     for (const { group, lane } of split?.state.links ?? []) {
       const key = `${group} (${lane})`;
       if (this.#runs.has(key) || !this.#hasWork(group, lane)) continue;
@@ -94,7 +96,7 @@ export class Courier implements Duty {
 
   /** An empty delivery is work too: some confirmations add parts to an empty queue. */
   #hasWork(group: string, lane: Lane): boolean {
-    const split = this.#leader?.replica.split;
+    const split = this.#leader?.replica.get(Split);
     const { isOutdated = false, outgoing = [] } = split?.findLink(group, lane) ?? {};
     return outgoing.length > 0 || isOutdated || split?.state.copy?.child.group === group;
   }
@@ -121,17 +123,18 @@ export class Courier implements Duty {
   /** @returns The reason, if there was no progress. */
   async #deliver(group: string, lane: Lane, maxParts: number): Promise<string | undefined> {
     const node = this.#leader!;
-    const { outgoing = [] } = node.replica.split.findLink(group, lane) ?? {};
+    const { outgoing = [] } = node.replica.get(Split).findLink(group, lane) ?? {};
     let bytes = 0;
     const parts = outgoing.slice(0, maxParts).filter((part) => (bytes += part.bytes.length) <= MAX_BYTES);
-    const request = encodeProposal({ kind: 'deliver', group: this.#group.group, lane, parts });
-    const response = await this.#view.callLeader(group, GROUP_METHOD.deliver, request, TIMEOUT_MS);
+    const delivery: DeliverProposal = { kind: 'split.deliver', group: this.#group.group, lane, parts };
+    const request = encodeProposal(delivery);
+    const response = await this.#view.callLeader(group, DELIVER_METHOD, request, TIMEOUT_MS);
     const { tables, through, waitsFor } = decodeValue(response) as Receipt;
     if (parts[0] && through < parts[0].number) return `it waits for ${waitsFor}`;
-    await propose(node, { kind: 'delivered', group, lane, through, tables });
-    const { copy } = node.replica.split.state;
+    await propose(node, { kind: 'split.confirm', group, lane, through, tables });
+    const { copy } = node.replica.get(Split).state;
     const isCopied = copy?.child.group === group && copy.hasBegun && !copy.cursor;
-    return isCopied && tables !== node.replica.split.tables
+    return isCopied && tables !== node.replica.get(Split).tables
       ? 'it runs other releases of the entities'
       : undefined;
   }
@@ -141,7 +144,7 @@ export class Courier implements Duty {
   }
 }
 
-async function propose(node: RaftNode, proposal: Proposal): Promise<void> {
+async function propose(node: RaftNode, proposal: SplitProposal): Promise<void> {
   const { outcome } = await node.proposer.proposeOwn(proposal);
   if (outcome.kind === 'error') throw new DecoraftError(outcome.code, outcome.message);
 }

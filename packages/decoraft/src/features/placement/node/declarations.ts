@@ -1,5 +1,5 @@
-import { createInstances, DecoraftError, hasCode, is, parseOptions } from '../../base/index.js';
-import { checkNodeSettings, resolveSettings } from '../../host/index.js';
+import { createInstances, DecoraftError, hasCode, is, parseOptions } from '../../../toolkit/base/index.js';
+import { checkNodeSettings, resolveSettings } from '../../../toolkit/host/index.js';
 import { MEMBER_REGISTRY_NAME, MemberRegistry } from '../../membership/server/index.js';
 import {
   assertNotChildGroup,
@@ -10,12 +10,14 @@ import {
   getRootGroup,
   groupServiceName,
   isChildGroup,
-} from '../../protocol/index.js';
-import { decodeValue, encodeValue, serviceId } from '../../rpc/index.js';
-import { localProject } from '../../project/index.js';
-import { Replica, selectEntities, type StateMachine } from '../../state-machine/index.js';
-import { MIN_SEGMENT_BYTES } from '../../storage/index.js';
-import type { GroupDescription, ServedGroup } from '../group/node-groups.js';
+} from '../../../toolkit/protocol/index.js';
+import { decodeValue, encodeValue, serviceId } from '../../../toolkit/rpc/index.js';
+import { localProject } from '../../../toolkit/project/index.js';
+import type { ServedGroup } from '../../../toolkit/server/index.js';
+import { Replica, selectEntities, type StateMachine } from '../../../toolkit/state-machine/index.js';
+import type { FeatureClass } from '../../../toolkit/state-machine/replica.js';
+import { MIN_SEGMENT_BYTES } from '../../../toolkit/storage/index.js';
+import type { GroupDescription } from './node-groups.js';
 
 /** The options that the main group and further groups have in common. */
 export const GROUP_TYPES = {
@@ -37,10 +39,12 @@ export class Declarations {
   readonly names: readonly string[];
   readonly #groups: Groups;
   readonly #main: GroupDescription;
+  readonly #features: readonly FeatureClass[];
   readonly #served = new Map<string, ServedGroup>();
 
   /** @throws DecoraftError `InvalidArgument` for an invalid name or description. */
-  constructor(groups: Groups, main: GroupDescription) {
+  constructor(groups: Groups, main: GroupDescription, features: readonly FeatureClass[]) {
+    this.#features = features;
     this.#groups = groups;
     this.#main = main;
     this.names = Object.keys(groups).map(checkGroupName);
@@ -95,7 +99,10 @@ export class Declarations {
     checkNodeSettings(group.settings);
     resolveSettings({ ...this.#main.settings, ...group.settings });
     checkGroupLimitOptions(group.groupLimits);
-    const replica = new Replica({ encode: encodeValue, decode: decodeValue }, { project: localProject });
+    const replica = new Replica(
+      { encode: encodeValue, decode: decodeValue },
+      { project: localProject, features: this.#features },
+    );
     for (const [machine, instance] of listMachines(group)) replica.register(machine, instance);
   }
 

@@ -1,8 +1,8 @@
-import { getErrorMessage, Semaphore } from '../../base/index.js';
-import type { RaftNode } from '../../host/index.js';
-import { type GroupPlacement, isMoving } from '../../placement/index.js';
-import { getNodeName } from '../../protocol/index.js';
-import type { GroupStatus } from '../group/group-status.js';
+import { getErrorMessage, Semaphore } from '../../../toolkit/base/index.js';
+import type { RaftNode } from '../../../toolkit/host/index.js';
+import { getNodeName } from '../../../toolkit/protocol/index.js';
+import type { GroupStatus } from '../../../toolkit/server/index.js';
+import { type GroupPlacement, isMoving } from '../records.js';
 import type { ClusterView } from './cluster-view.js';
 import { findReadyMembers, type Goal, guessNextChange, makeNextChange } from './change-members.js';
 

@@ -6,15 +6,19 @@ import {
   type Logger,
   Semaphore,
   ThrottledLogger,
-} from '../../base/index.js';
-import type { NodeSettings } from '../../host/index.js';
+} from '../../../toolkit/base/index.js';
+import type { NodeSettings } from '../../../toolkit/host/index.js';
 import { Membership, type RelayHeartbeat } from '../../membership/server/index.js';
-import { DEFAULT_GROUP, type GroupLimitOptions } from '../../protocol/index.js';
-import type { RpcServer } from '../../rpc/server/index.js';
-import type { StateMachine } from '../../state-machine/index.js';
-import type { ReplicaStore, Storage } from '../../storage/index.js';
-import type { NodePorts, PlacedReplica, RaftServiceOptions } from './options.js';
-import { RaftService } from './raft-service.js';
+import { DEFAULT_GROUP, type GroupLimitOptions } from '../../../toolkit/protocol/index.js';
+import type { RpcServer } from '../../../toolkit/rpc/server/index.js';
+import type { StateMachine } from '../../../toolkit/state-machine/index.js';
+import type { ReplicaStore, Storage } from '../../../toolkit/storage/index.js';
+import {
+  type NodePorts,
+  type PlacedReplica,
+  RaftService,
+  type RaftServiceOptions,
+} from '../../../toolkit/server/index.js';
 
 /** A Raft group in the option `groups`. Omitted settings, limits and sizes are those of the node. */
 export interface GroupDescription {
@@ -43,7 +47,7 @@ export interface GroupDescription {
 }
 
 /** The options of a node that apply to all its groups. */
-type SharedOptions = Pick<RaftServiceOptions, 'advertise' | 'backup' | 'id' | 'priority'> &
+type SharedOptions = Pick<RaftServiceOptions, 'advertise' | 'features' | 'id' | 'priority'> &
   Pick<GroupDescription, 'groupLimits' | 'segmentBytes' | 'settings'>;
 
 export interface NodeGroupsOptions {
@@ -51,9 +55,6 @@ export interface NodeGroupsOptions {
   readonly ports: NodePorts;
   readonly server: RpcServer;
 }
-
-/** A group whose machines clients can call through this node. */
-export type ServedGroup = Pick<RaftService, 'group' | 'limits' | 'machines'>;
 
 /** Opening a log and replaying it must leave time for the groups that already run. */
 const MAX_OPENING = 8;
@@ -124,7 +125,7 @@ export class NodeGroups {
       resolveHost: ports.resolveHost,
       openSandbox: ports.openSandbox,
       group: name,
-      backup: node.backup,
+      ...(node.features && { features: node.features }),
       clock,
       random,
       logger,

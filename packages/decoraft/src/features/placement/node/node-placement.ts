@@ -5,24 +5,27 @@ import {
   sleep,
   type Timer,
   withTimeout,
-} from '../../base/index.js';
+} from '../../../toolkit/base/index.js';
+import type { GroupMember } from '../../../toolkit/protocol/index.js';
+import type { RpcServer } from '../../../toolkit/rpc/server/index.js';
+import type { NodeGroups } from './node-groups.js';
+import {
+  findLeaderProblems,
+  type GroupStatus,
+  type NodePorts,
+  type RaftService,
+  type ServedGroup,
+  ServerGroups,
+} from '../../../toolkit/server/index.js';
+import { PlacementTable } from '../placement-table.machine.js';
+import { type PlacementHost, PlacementService } from '../placement.service.js';
 import {
   type GroupOverview,
   type LeaderReport,
   type NodeLabel,
   PLACEMENT_NAME,
-  type PlacementHost,
   type PlacementOverview,
-  PlacementService,
-  PlacementTable,
-} from '../../placement/index.js';
-import type { GroupMember } from '../../protocol/index.js';
-import type { RpcServer } from '../../rpc/server/index.js';
-import type { GroupStatus } from '../group/group-status.js';
-import { findLeaderProblems } from '../group/leader-problems.js';
-import type { NodeGroups, ServedGroup } from '../group/node-groups.js';
-import type { NodePorts } from '../group/options.js';
-import type { RaftService } from '../group/raft-service.js';
+} from '../records.js';
 import { ClusterView } from './cluster-view.js';
 import { Coordinator } from './coordinator.js';
 import { Courier } from './courier.js';
@@ -68,7 +71,7 @@ interface Sample {
   readonly commands: number;
 }
 
-/** The part of one node in the placement of groups. `placement/index.ts` has the overview. */
+/** The part of one node in the placement of groups. `features/placement/index.ts` has the overview. */
 export class NodePlacement implements PlacementHost {
   readonly #options: NodePlacementOptions;
   readonly #replicaCount: number;
@@ -98,7 +101,11 @@ export class NodePlacement implements PlacementHost {
     this.#replicas = new Replicas({ view, groups, server, store, declarations });
     this.#mover = new Mover(view);
     this.#coordinator = new Coordinator({ view, declarations, replicas, replaceAfterMs });
-    main.groupStatus.isDeclared = (group) => declarations.covers(group);
+    ServerGroups.of(server).placed = {
+      isDeclared: (group) => declarations.covers(group),
+      findHosts: (group) => view.findHosts(group),
+      callLeader: (...call) => view.callLeader(...call),
+    };
     main.register(PLACEMENT_NAME, new PlacementTable());
     server.register(PLACEMENT_NAME, new PlacementService(this));
   }
@@ -253,7 +260,8 @@ export class NodePlacement implements PlacementHost {
   }
 
   async #report(replica: GroupStatus): Promise<LeaderReport> {
-    const { backup, group: name, log, node, ports } = replica;
+    const { group: name, log, node, ports } = replica;
+    const backup = replica.describe().backup;
     const now = this.#takeSample(replica);
     const [before = now] = this.#samples.get(replica) ?? [];
     const commandsPerSecond =
@@ -273,7 +281,7 @@ export class NodePlacement implements PlacementHost {
       commandsPerSecond,
       diskBytes: usage ? usage.logBytes + usage.snapshotBytes : 0,
       problems: findLeaderProblems(replica),
-      ...(backup && { backupAgeMs: backup.state.ageMs }),
+      ...(backup && { backupAgeMs: backup.ageMs }),
     };
   }
 
@@ -296,9 +304,7 @@ export class NodePlacement implements PlacementHost {
       if (!courier) {
         courier = new Courier(group, this.#view);
         this.#couriers.set(group, courier);
-        const raft = this.#options.groups.all.get(group.group)!;
-        raft.addDuty(courier);
-        raft.setNeighbours(this.#view);
+        group.addPart(courier);
       }
       courier.followTable();
     }

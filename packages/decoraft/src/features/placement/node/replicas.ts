@@ -7,18 +7,21 @@ import {
   onAbort,
   Semaphore,
   sleep,
-} from '../../base/index.js';
-import { bootstrapLog, GroupRelay } from '../../host/index.js';
+} from '../../../toolkit/base/index.js';
+import { bootstrapLog, GroupRelay } from '../../../toolkit/host/index.js';
 import { createHeartbeatRelay, Heartbeats, heartbeatServiceName } from '../../membership/server/index.js';
-import { groupServiceName } from '../../protocol/index.js';
-import { serviceId } from '../../rpc/index.js';
-import type { RpcServer } from '../../rpc/server/index.js';
-import { isRepairable, type NodeLog, type ReplicaStore } from '../../storage/index.js';
-import { BACKUP_ENTRIES_METHOD, BACKUP_METHOD } from '../backup/backup.js';
-import type { GroupStatus } from '../group/group-status.js';
-import { ClusterJoiner, createStartupContext, type StartupContext } from '../group/join-cluster.js';
-import type { GroupDescription, NodeGroups } from '../group/node-groups.js';
-import type { RaftService } from '../group/raft-service.js';
+import { groupServiceName } from '../../../toolkit/protocol/index.js';
+import { serviceId } from '../../../toolkit/rpc/index.js';
+import type { RpcServer } from '../../../toolkit/rpc/server/index.js';
+import { isRepairable, type NodeLog, type ReplicaStore } from '../../../toolkit/storage/index.js';
+import type { GroupDescription, NodeGroups } from './node-groups.js';
+import {
+  ClusterJoiner,
+  createStartupContext,
+  type GroupStatus,
+  type RaftService,
+  type StartupContext,
+} from '../../../toolkit/server/index.js';
 import { bootstrapChild } from './bootstrap-child.js';
 import type { ClusterView, TableCopy } from './cluster-view.js';
 import type { Declarations } from './declarations.js';
@@ -277,7 +280,10 @@ export class Replicas {
       service: serviceId(groupServiceName(name)),
       ports: view.main.groupStatus.ports,
       findHosts: () => view.findHosts(name),
-      streams: [BACKUP_METHOD, BACKUP_ENTRIES_METHOD],
+      streams: view.main.groupStatus.parts
+        .flatMap(({ methods = [] }) => methods)
+        .filter(({ kind }) => kind === 'stream')
+        .map((method) => method.name),
     });
     this.#relays.set(name, relay);
     this.#registerRelay(name);

@@ -1,15 +1,15 @@
-import { DecoraftError, NO_BYTES } from '../../base/index.js';
-import { fetchGroupInfo } from '../../host/index.js';
-import { chooseParent } from '../../placement/index.js';
+import { DecoraftError, NO_BYTES } from '../../../toolkit/base/index.js';
+import { fetchGroupInfo } from '../../../toolkit/host/index.js';
 import {
   DEFAULT_GROUP,
   getRootGroup,
   GROUP_METHOD,
   type GroupInfo,
   groupServiceName,
-} from '../../protocol/index.js';
-import { decodeValue, serviceId } from '../../rpc/index.js';
-import { isEntities, type StateMachine } from '../../state-machine/index.js';
+} from '../../../toolkit/protocol/index.js';
+import { decodeValue, serviceId } from '../../../toolkit/rpc/index.js';
+import { isEntities, type StateMachine } from '../../../toolkit/state-machine/index.js';
+import { chooseParent } from '../splits.js';
 import type { ClusterView } from './cluster-view.js';
 
 const TIMEOUT_MS = 10_000;

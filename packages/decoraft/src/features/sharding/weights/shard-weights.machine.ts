@@ -1,5 +1,5 @@
-import { compareText, DecoraftError } from '../../base/index.js';
-import { cmd, event, qry, StateMachine, sub } from '../../state-machine/index.js';
+import { compareText, DecoraftError } from '../../../toolkit/base/index.js';
+import { cmd, event, qry, StateMachine, sub } from '../../../toolkit/state-machine/index.js';
 import { checkWeight } from '../ring.js';
 import type { WeightRecord, WeightsView } from './weights.js';
 

@@ -1,5 +1,5 @@
-import { createDeferred, type DecoraftError } from '../../base/index.js';
-import { type Cluster, ResumingWatcher } from '../../client/index.js';
+import { createDeferred, type DecoraftError } from '../../../toolkit/base/index.js';
+import { type Cluster, ResumingWatcher } from '../../../toolkit/client/index.js';
 import { ShardWeightsClient } from './generated/shard-weights.client.js';
 
 /** The weight of one member. */

@@ -1,7 +1,7 @@
 /** The buttons of a run and of its steps. The run checks each action again: see `intervention.ts`. */
-import { describeSchema, hasEnded, type Operation } from '../../protocol/index.js';
-import { isPending, type Journal, type Step } from '../../state-machine/index.js';
-import type { AnyMachine, DashboardAction } from '../dashboard.js';
+import { describeSchema, hasEnded, type Operation } from '../../../toolkit/protocol/index.js';
+import type { AnyMachine, DashboardAction } from '../../../toolkit/dashboard/index.js';
+import { isPending, type Journal, type Step } from '../engine/journal.js';
 import { CONSEQUENCES, isSignal } from './run-control.js';
 
 type Action = DashboardAction<AnyMachine>;

@@ -3,8 +3,8 @@
  * indexes and commands of `Workflow`. So it covers all parts of a split group, and survives a change of the
  * leader.
  */
-import { DecoraftError, getErrorMessageWithoutCode, hasCode } from '../../base/index.js';
-import type { Cluster } from '../../client/index.js';
+import { DecoraftError, getErrorMessageWithoutCode, hasCode } from '../../../toolkit/base/index.js';
+import type { Cluster } from '../../../toolkit/client/index.js';
 import {
   hasEnded,
   type IndexPage,
@@ -15,7 +15,7 @@ import {
   type RunActionOptions,
   type RunState,
   type RunStatus,
-} from '../../protocol/index.js';
+} from '../../../toolkit/protocol/index.js';
 
 /** The entries in a page of an index, and so the most calls in flight. */
 const BATCH_SIZE = 100;

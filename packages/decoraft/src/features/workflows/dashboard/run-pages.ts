@@ -1,15 +1,10 @@
 /** The pages of one run: the run with its steps or its children, and one step. */
-import { getErrorMessageWithoutCode } from '../../base/index.js';
-import { hasEnded, toJson } from '../../protocol/index.js';
-import {
-  getTarget,
-  isPending,
-  type Journal,
-  type RegisteredMachine,
-  type Replica,
-  type Step,
-} from '../../state-machine/index.js';
-import type { DashboardRequest } from '../dashboard.js';
+import { getErrorMessageWithoutCode } from '../../../toolkit/base/index.js';
+import type { DashboardRequest } from '../../../toolkit/dashboard/index.js';
+import { hasEnded, toJson } from '../../../toolkit/protocol/index.js';
+import type { RegisteredMachine, Replica } from '../../../toolkit/state-machine/index.js';
+import { Workflows } from '../engine/feature.js';
+import { getTarget, isPending, type Journal, type Step } from '../engine/journal.js';
 import { createRestartAction, listResolutions, listRunActions, listSignalActions } from './actions.js';
 import {
   DURATION,
@@ -74,7 +69,8 @@ export class RunPages {
 
   /** @param part `children`, or the number of a step. */
   show(id: string, part: string | undefined, request: DashboardRequest): Page | undefined {
-    const { machines, workflows } = this.#replica;
+    const { machines } = this.#replica;
+    const workflows = this.#replica.get(Workflows);
     const journal = workflows.findJournal(this.#machine.id, id);
     if (!journal) return this.#redirect(id, request);
     const showsChildren = part === CHILDREN;
@@ -106,7 +102,7 @@ export class RunPages {
   #listFacts(id: string, journal: Journal, nowMs: number): Facts {
     const { args, continued, order, parent, pause, principal, release, status } = journal;
     const run = summarizeRun(journal, nowMs);
-    const fields = this.#replica.workflows.listFields(this.#machine.id, id);
+    const fields = this.#replica.get(Workflows).listFields(this.#machine.id, id);
     return [
       { title: 'Run', value: id },
       { ...STATE, value: run.state },
@@ -148,7 +144,7 @@ export class RunPages {
   /** Returns the full error, if any, and the frames of the user's code. */
   #findSource(id: string): string | undefined {
     try {
-      const { error, frames = [] } = this.#replica.workflows.diagnose(this.#machine.id, id) ?? {};
+      const { error, frames = [] } = this.#replica.get(Workflows).diagnose(this.#machine.id, id) ?? {};
       return [error, ...frames].filter(Boolean).join('\n') || undefined;
     } catch (thrown) {
       // The operator still needs the journal and the actions.
@@ -174,7 +170,8 @@ export class RunPages {
 
   /** Returns `undefined` for a child in another part of a split group. */
   #findChild(workflow: string, id: string): Journal | undefined {
-    const { machines, workflows } = this.#replica;
+    const { machines } = this.#replica;
+    const workflows = this.#replica.get(Workflows);
     const machine = [...machines.registered()].find(({ name }) => name === workflow);
     return machine && workflows.findJournal(machine.id, id);
   }

@@ -1,10 +1,15 @@
 /** The fields and conversions that the pages of a workflow share. */
-import { keyToBytes } from '../../base/index.js';
-import { machineId, type RunError } from '../../protocol/index.js';
-import { decodeValue } from '../../rpc/index.js';
-import { getStuckMs, type Journal, type Replica, type Step } from '../../state-machine/index.js';
-import type { AnyMachine, DashboardPage } from '../dashboard.js';
-import type { DashboardLink, DashboardTone } from '../records.js';
+import { keyToBytes } from '../../../toolkit/base/index.js';
+import { machineId, type RunError } from '../../../toolkit/protocol/index.js';
+import { decodeValue } from '../../../toolkit/rpc/index.js';
+import type { Replica } from '../../../toolkit/state-machine/index.js';
+import type {
+  AnyMachine,
+  DashboardLink,
+  DashboardPage,
+  DashboardTone,
+} from '../../../toolkit/dashboard/index.js';
+import { getStuckMs, type Journal, type Step } from '../engine/journal.js';
 
 export type Page = DashboardPage<AnyMachine>;
 
@@ -39,8 +44,8 @@ export function selectColumns(columns: Table['columns'], rows: Table['rows']): T
 /**
  * A part of a split group only has routes to its neighbours, so the linked page may link to a further part.
  */
-export function linkToRun({ machines, split }: Replica, machine: string, id: string): DashboardLink {
-  const group = split.findHolder({ machine: machines.translateId(machineId(machine)), key: id });
+export function linkToRun({ features, machines }: Replica, machine: string, id: string): DashboardLink {
+  const group = features.ownership.findHolder({ machine: machines.translateId(machineId(machine)), key: id });
   return { group, machine, path: [RUNS, id] };
 }
 

@@ -3,18 +3,18 @@
  * runs. A list finds its runs in an index, and only loads the runs that it shows. `run-pages.ts` shows one
  * run.
  */
-import type { MachineId, RunState } from '../../protocol/index.js';
+import type { MachineId, RunState } from '../../../toolkit/protocol/index.js';
+import type { RegisteredMachine, Replica } from '../../../toolkit/state-machine/index.js';
 import {
-  getStuckMs,
-  isPending,
-  type Journal,
-  type RegisteredMachine,
-  type Replica,
-} from '../../state-machine/index.js';
-import type { AnyMachine, Dashboard, DashboardRequest, DashboardSubject } from '../dashboard.js';
-import { describeOtherParts } from '../data-browser.js';
-import { formatDuration } from '../presentation.js';
-import { MAX_PROBLEMS } from '../survey.js';
+  type AnyMachine,
+  type Dashboard,
+  type DashboardRequest,
+  type DashboardSubject,
+  formatDuration,
+} from '../../../toolkit/dashboard/index.js';
+import { describeOtherParts, MAX_PROBLEMS } from '../../../toolkit/dashboard/server.js';
+import { Workflows } from '../engine/feature.js';
+import { getStuckMs, isPending, type Journal } from '../engine/journal.js';
 import { RunPages } from './run-pages.js';
 import {
   DURATION,
@@ -65,6 +65,8 @@ const RUN_COLUMNS = {
  * Serves `[TAB]` for a list, and `['runs', ID]` for a run, followed by `children` or the number of a step.
  */
 export class WorkflowDashboard implements Dashboard<AnyMachine> {
+  /** The console offers to start a run. */
+  readonly hasRuns = true;
   readonly title: string;
   readonly description =
     'The runs of this workflow. A search selects runs in any state by the start of their ID.';
@@ -135,7 +137,7 @@ export class WorkflowDashboard implements Dashboard<AnyMachine> {
       facts: [
         { title: 'Stuck runs', value: describeCap(counts['stuck']) },
         { title: 'Paused runs', value: describeCap(counts['paused']) },
-        { title: 'Further runs in', value: describeOtherParts(this.#replica.split) },
+        { title: 'Further runs in', value: describeOtherParts(this.#replica) },
       ],
       tabs: Object.entries(TABS).map(([name, title]) => ({
         title,
@@ -155,7 +157,8 @@ export class WorkflowDashboard implements Dashboard<AnyMachine> {
 
   /** Returns the runs for one page of a list. A search ignores the tab, and finds runs in any state. */
   #selectRuns(tab: Tab, stuckIds: readonly string[], { after, limit, search }: DashboardRequest): Selection {
-    const { machines, workflows } = this.#replica;
+    const { machines } = this.#replica;
+    const workflows = this.#replica.get(Workflows);
     if (search !== '') {
       const found = machines.inspect(this.#machine)?.entities?.listKeys(search, after ?? '') ?? [];
       return takePage(found, limit);
@@ -171,14 +174,15 @@ export class WorkflowDashboard implements Dashboard<AnyMachine> {
 
   #listPaused(): readonly string[] {
     const range = { prefix: ['paused'], limit: MAX_COUNTED };
-    return this.#replica.workflows
+    return this.#replica
+      .get(Workflows)
       .readPage(this.#machine, 'byState', range)
       .items.map(({ entity }) => entity);
   }
 
   #listStuck(nowMs: number): readonly string[] {
     const ids: string[] = [];
-    for (const id of this.#replica.workflows.listStuck(this.#machine, nowMs)) {
+    for (const id of this.#replica.get(Workflows).listStuck(this.#machine, nowMs)) {
       ids.push(id);
       if (ids.length === MAX_COUNTED) break;
     }
@@ -186,7 +190,7 @@ export class WorkflowDashboard implements Dashboard<AnyMachine> {
   }
 
   #findJournal(id: string): Journal | undefined {
-    return this.#replica.workflows.findJournal(this.#machine, id);
+    return this.#replica.get(Workflows).findJournal(this.#machine, id);
   }
 }
 

@@ -2,7 +2,7 @@
  * Finds the line of source at which a run has paused. A stack differs between nodes, so no journal can hold it.
  * But a replay is deterministic: any node can play the journal back, and meet the same bug again.
  */
-import { toSourceStack } from '../../fields/source-lines.js';
+import { toSourceStack } from '../../../toolkit/state-machine/fields/source-lines.js';
 import type { Journal } from './journal.js';
 import { Playback, type PlaybackOptions } from './playback.js';
 

@@ -6,9 +6,9 @@
  * 3. The code receives one outcome: a recorded reply, a signal, the end of a sleep, or a cancellation. It may
  *    then request further steps, so 2 and 3 repeat.
  */
-import { getErrorMessageWithoutCode, rethrowFault } from '../../../base/index.js';
-import type { StateMachine } from '../../api/machine.js';
-import { reportBug } from '../../fields/bugs.js';
+import { getErrorMessageWithoutCode, rethrowFault } from '../../../toolkit/base/index.js';
+import type { StateMachine } from '../../../toolkit/state-machine/api/machine.js';
+import { reportBug } from '../../../toolkit/state-machine/fields/bugs.js';
 import {
   createLimitError,
   endStep,

@@ -13,7 +13,7 @@
  * - A child run is a message that calls `start`. The child sends the reply when it ends.
  * - A sleep, and the timeout of a wait for a signal, use a timer that calls `$resume`.
  * - A service step needs I/O, which a command may not do. So the run only appears in the index `$calls`, which serves
- *   as a queue on disk. The leader reads that index, calls the service (`server/workflows/`), and logs the outcome as a
+ *   as a queue on disk. The leader reads that index, calls the service (`features/workflows/services/`), and logs the outcome as a
  *   `service-reply` entry, which calls `$resume`. A query step takes the same way.
  *
  * For example, a workflow charges a card and then sells a seat:
@@ -41,24 +41,28 @@
  * The error messages in this folder end up in the replicated state, so they can only change with a new version of the
  * semantics: see `semantics/versions.ts`.
  */
-import { assertInvariant, DecoraftError, runUserCode } from '../../../base/index.js';
+import { assertInvariant, DecoraftError, runUserCode } from '../../../toolkit/base/index.js';
 import {
   type IndexPage,
   type IndexRange,
   type MachineId,
   mergePages,
-  type ServiceReplyProposal,
-} from '../../../protocol/index.js';
-import type { RegisteredMachine } from '../../replica/machines/registration.js';
-import type { ReplicaCore } from '../../replica/replica-core.js';
-import type { EntryHandlers, Feature } from '../../replica/registry/seams.js';
+} from '../../../toolkit/protocol/index.js';
+import type { RegisteredMachine } from '../../../toolkit/state-machine/replica/machines/registration.js';
+import type { ReplicaCore } from '../../../toolkit/state-machine/replica/replica-core.js';
+import type {
+  EntryHandlers,
+  ReplicaFeature,
+  StoredRuns,
+} from '../../../toolkit/state-machine/replica/registry/seams.js';
 import { diagnose, type Diagnosis } from './diagnosis.js';
 import { type Journal, RUN_PART } from './journal.js';
 import { runStepQuery, type StepQuery } from './step-query.js';
-import type { StepReply } from './step-replies.js';
+import type { ServiceReplyProposal, StepReply } from './step-replies.js';
 import { listUserFields } from './workflow-instance.js';
 import { getJournal, getWorkflowClass, Workflow } from './workflow.js';
-import { findRealm, runPure } from '../../realm/realm.js';
+import { findRealm, runPure } from '../../../toolkit/state-machine/realm/realm.js';
+import { createStoredRuns } from './stored-runs.js';
 
 /** The names of the indexes that `Workflow` declares. */
 type RunIndex = 'byState' | '$calls' | '$running';
@@ -78,14 +82,20 @@ const PAGE_SIZE = 256;
 /** An ended run must stay long enough for a client to read its result, even if an election delays the client. */
 const MIN_RETENTION_MS = 60_000;
 
-export class Workflows implements Feature {
-  readonly entries: EntryHandlers = { 'service-reply': (proposal) => this.#applyServiceReply(proposal) };
+export class Workflows implements ReplicaFeature {
+  static readonly feature = 'workflows';
+
+  readonly runs: StoredRuns;
+  readonly entries: EntryHandlers<ServiceReplyProposal> = {
+    'workflows.reply': (proposal) => this.#applyServiceReply(proposal),
+  };
   /** The registered machines that are workflows. */
   readonly machines = new Set<MachineId>();
   readonly #core: ReplicaCore;
 
   constructor(core: ReplicaCore) {
     this.#core = core;
+    this.runs = createStoredRuns(core);
   }
 
   /** Checks the registration of a workflow. Its runs are entities, so this feature holds no instances itself. */

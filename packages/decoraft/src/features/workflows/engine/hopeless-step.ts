@@ -1,5 +1,5 @@
 /** Lets the leader report a service step or a query step that no further attempt can help. */
-import { type DecoraftError, getErrorMessageWithoutCode } from '../../../base/index.js';
+import { type DecoraftError, getErrorMessageWithoutCode } from '../../../toolkit/base/index.js';
 import type { StepReply } from './step-replies.js';
 
 /**

@@ -3,8 +3,8 @@
  * command. So a change first edits the journal, and then checks that the code can replay the result: an error
  * rolls the edit back.
  */
-import { hasEnded, type RunAction, type RunActionOptions } from '../../../protocol/index.js';
-import { copyGraph } from '../../fields/object-graph.js';
+import { hasEnded, type RunAction, type RunActionOptions } from '../../../toolkit/protocol/index.js';
+import { copyGraph } from '../../../toolkit/state-machine/fields/object-graph.js';
 import { describeBug } from './execution.js';
 import { createRejection } from './journal-codec.js';
 import { endStep, isPending, type Journal, RUN_PART, type Step, type StepOutcome } from './journal.js';

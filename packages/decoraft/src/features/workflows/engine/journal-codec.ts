@@ -2,13 +2,21 @@
  * Converts between the values and errors of a workflow's code, and the encoded form in which the journal keeps them.
  * Every replica must store the same bytes, so errors become `StableError`s, which have no stack and no cause.
  */
-import { bytesToKey, callGuard, DecoraftError, getErrorMessageWithoutCode } from '../../../base/index.js';
-import type { EndStatus, RunError } from '../../../protocol/index.js';
-import { toRejection } from '../../replica/registry/operation.js';
-import { checkReplySize, encodeStableError } from '../../replica/execution/replies.js';
-import { getSemantics, type Semantics } from '../../semantics/versions.js';
+import {
+  bytesToKey,
+  callGuard,
+  DecoraftError,
+  getErrorMessageWithoutCode,
+} from '../../../toolkit/base/index.js';
+import type { EndStatus, RunError } from '../../../toolkit/protocol/index.js';
+import { toRejection } from '../../../toolkit/state-machine/replica/registry/operation.js';
+import {
+  checkReplySize,
+  encodeStableError,
+} from '../../../toolkit/state-machine/replica/execution/replies.js';
+import { getSemantics, type Semantics } from '../../../toolkit/state-machine/semantics/versions.js';
 import type { Encoded, Journal, ParentStep, StepOutcome } from './journal.js';
-import type { InstanceChange } from '../../transaction/changes.js';
+import type { InstanceChange } from '../../../toolkit/state-machine/transaction/changes.js';
 
 interface JournalRecord {
   readonly journal: Journal | undefined;

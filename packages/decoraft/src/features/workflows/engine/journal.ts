@@ -4,11 +4,11 @@
  *
  * The journal is replicated state. Its hash covers the names of the properties and their order.
  */
-import { assertInvariant, type LoggedPrincipal } from '../../../base/index.js';
-import type { RunStatus, StableError } from '../../../protocol/index.js';
-import type { CodePin } from '../../replica/machines/definition.js';
+import { assertInvariant, type LoggedPrincipal } from '../../../toolkit/base/index.js';
+import type { RunStatus, StableError } from '../../../toolkit/protocol/index.js';
+import type { CodePin } from '../../../toolkit/state-machine/replica/machines/definition.js';
 import type { ServiceStepOptions, StepRequest } from './steps.js';
-import { getSemantics, type Semantics } from '../../semantics/versions.js';
+import { getSemantics, type Semantics } from '../../../toolkit/state-machine/semantics/versions.js';
 
 /** The stages of a journal that keeps growing, in multiples of its limits: see {@link getLimitUsage}. */
 export const USAGE = {

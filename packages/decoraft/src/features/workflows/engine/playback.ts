@@ -6,11 +6,11 @@
  * suspended generators of a run until its next command. A kept playback and a new one behave alike, so
  * replicas need not agree on which they use.
  */
-import { bytesToKey, keyToBytes } from '../../../base/index.js';
-import { fromRunError, type StableError } from '../../../protocol/index.js';
-import type { StateMachine, ValueCodec } from '../../api/machine.js';
-import type { MachineClass } from '../../replica/machines/definition.js';
-import { unwrap } from '../../fields/undo-log.js';
+import { bytesToKey, keyToBytes } from '../../../toolkit/base/index.js';
+import { fromRunError, type StableError } from '../../../toolkit/protocol/index.js';
+import type { StateMachine, ValueCodec } from '../../../toolkit/state-machine/api/machine.js';
+import type { MachineClass } from '../../../toolkit/state-machine/replica/machines/definition.js';
+import { unwrap } from '../../../toolkit/state-machine/fields/undo-log.js';
 import { createRejection } from './journal-codec.js';
 import { createLimitError, getStep, type Journal, type RunEvent, type Step } from './journal.js';
 import { type AwaitedStep, type Completion, Replay } from './replay.js';
@@ -18,10 +18,10 @@ import { StepFactory } from './step-factory.js';
 import type { Runnable, StepRequest } from './steps.js';
 import type { Wait } from './waits.js';
 import { createWorkflowInstance, WorkflowContext } from './workflow-instance.js';
-import { getSemantics } from '../../semantics/versions.js';
-import { createSlot, findRealm, runInContext } from '../../realm/realm.js';
-import { CallContext } from '../../realm/context.js';
-import type { ScopeSlot } from '../../realm/sources.js';
+import { getSemantics } from '../../../toolkit/state-machine/semantics/versions.js';
+import { createSlot, findRealm, runInContext } from '../../../toolkit/state-machine/realm/realm.js';
+import { CallContext } from '../../../toolkit/state-machine/realm/context.js';
+import type { ScopeSlot } from '../../../toolkit/state-machine/realm/sources.js';
 
 export interface PlaybackOptions {
   readonly type: MachineClass;

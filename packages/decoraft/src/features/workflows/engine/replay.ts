@@ -6,8 +6,8 @@
  * itself. No work outlives its scope. A scope ends when its branches have ended, and the undos have run that
  * are due: those of a run that has failed, or those of the losers of a race.
  */
-import { hasCode, rethrowFault, RevealedSecrets } from '../../../base/index.js';
-import { findBug } from '../../fields/bugs.js';
+import { hasCode, rethrowFault, RevealedSecrets } from '../../../toolkit/base/index.js';
+import { findBug } from '../../../toolkit/state-machine/fields/bugs.js';
 import type { StepLedger } from './step-ledger.js';
 import type { Continuation, Fork, Request, StepRequest, Steps, Winner } from './steps.js';
 

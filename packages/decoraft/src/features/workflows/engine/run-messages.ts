@@ -1,7 +1,7 @@
 /** The messages that a run sends: to the receivers of its steps, to itself, its children and its parent. */
-import { hasCode, keyToBytes, type LoggedPrincipal } from '../../../base/index.js';
-import { ADVANCE, RESUME, STOP } from '../../../protocol/index.js';
-import type { RequestedTimer } from '../../api/machine.js';
+import { hasCode, keyToBytes, type LoggedPrincipal } from '../../../toolkit/base/index.js';
+import { ADVANCE, RESUME, STOP } from '../../../toolkit/protocol/index.js';
+import type { RequestedTimer } from '../../../toolkit/state-machine/api/machine.js';
 import {
   getTarget,
   type Journal,
@@ -11,7 +11,7 @@ import {
   type StepTicket,
 } from './journal.js';
 import type { MachineRequest } from './steps.js';
-import type { InstanceChange } from '../../transaction/changes.js';
+import type { InstanceChange } from '../../../toolkit/state-machine/transaction/changes.js';
 
 /** An instance belongs to one command, and must not outlive it. */
 export class RunMessages {

@@ -6,10 +6,10 @@
  * - After the run has ended, and while an entity only keeps signals for a run that has not started, the timer removes
  *   the entity.
  */
-import type { LoggedPrincipal } from '../../../base/index.js';
-import { RESUME, type TimerId } from '../../../protocol/index.js';
-import type { RequestedTimer } from '../../api/machine.js';
-import type { InstanceChange } from '../../transaction/changes.js';
+import type { LoggedPrincipal } from '../../../toolkit/base/index.js';
+import { RESUME, type TimerId } from '../../../toolkit/protocol/index.js';
+import type { RequestedTimer } from '../../../toolkit/state-machine/api/machine.js';
+import type { InstanceChange } from '../../../toolkit/state-machine/transaction/changes.js';
 
 /** The longest delay of the timer of a running run. It applies if no step is due earlier. */
 const MAX_WAKE_DELAY_MS = 365 * 86_400_000;

@@ -5,10 +5,10 @@
  * signal, and send the run a message that calls `advance`. So no bug of the workflow can roll back the record of
  * a charge. Events that arrive together share one such message.
  */
-import { ANONYMOUS, getActor, type LoggedPrincipal, withAttribution } from '../../../base/index.js';
-import { canonicalKey, type EndStatus, hasEnded, type RunError } from '../../../protocol/index.js';
-import { hashString } from '../../../rows/index.js';
-import { findCallOwner } from '../../replica/timers/attribution.js';
+import { ANONYMOUS, getActor, type LoggedPrincipal, withAttribution } from '../../../toolkit/base/index.js';
+import { canonicalKey, type EndStatus, hasEnded, type RunError } from '../../../toolkit/protocol/index.js';
+import { hashString } from '../../../toolkit/rows/index.js';
+import { findCallOwner } from '../../../toolkit/state-machine/replica/timers/attribution.js';
 import { Execution, type Progress } from './execution.js';
 import { createRejection, JournalCodec } from './journal-codec.js';
 import {
@@ -24,7 +24,7 @@ import { readParent, RunMessages } from './run-messages.js';
 import { RunTimer, type TimerRecord } from './run-timer.js';
 import { keepSignal, type SignalRecord } from './signals.js';
 import { recordReply, type StepReply } from './step-replies.js';
-import type { InstanceChange } from '../../transaction/changes.js';
+import type { InstanceChange } from '../../../toolkit/state-machine/transaction/changes.js';
 
 /** The whole state of a run's entity, apart from the fields of the user's class. */
 export interface RunRecord extends TimerRecord, SignalRecord {

@@ -1,9 +1,9 @@
 /** The signals that a run keeps until its workflow receives them. */
-import { assertInvariant, getUser } from '../../../base/index.js';
+import { assertInvariant, getUser } from '../../../toolkit/base/index.js';
 import { createRejection } from './journal-codec.js';
 import type { Encoded } from './journal.js';
-import type { CommandPosition } from '../../replica/common/position.js';
-import type { Semantics } from '../../semantics/versions.js';
+import type { CommandPosition } from '../../../toolkit/state-machine/replica/common/position.js';
+import type { Semantics } from '../../../toolkit/state-machine/semantics/versions.js';
 
 /** The result of a call of a `@signal` method. */
 export interface KeptSignal {

@@ -1,9 +1,9 @@
 /** Implements the step methods of `Workflow`: checks their arguments, and turns them into requests. */
-import { DecoraftError, getErrorMessageWithoutCode, rethrowFault } from '../../../base/index.js';
-import { getFirstName } from '../../api/decorators.js';
-import type { ValueCodec } from '../../api/machine.js';
-import { type ClassOf, completeAddress } from '../../api/names.js';
-import { checkReplySize } from '../../replica/execution/replies.js';
+import { DecoraftError, getErrorMessageWithoutCode, rethrowFault } from '../../../toolkit/base/index.js';
+import { getFirstName } from '../../../toolkit/state-machine/api/decorators.js';
+import type { ValueCodec } from '../../../toolkit/state-machine/api/machine.js';
+import { type ClassOf, completeAddress } from '../../../toolkit/state-machine/api/names.js';
+import { checkReplySize } from '../../../toolkit/state-machine/replica/execution/replies.js';
 import { StepLedger } from './step-ledger.js';
 import {
   type Fork,
@@ -19,7 +19,7 @@ import {
   type WaitRequest,
   type Winner,
 } from './steps.js';
-import type { Semantics } from '../../semantics/versions.js';
+import type { Semantics } from '../../../toolkit/state-machine/semantics/versions.js';
 
 const MAX_SERVICE_NAME_LENGTH = 100;
 

@@ -2,7 +2,7 @@
  * Makes sure that each step runs exactly once. A promise runs without `await`, and a second `await` returns
  * its result again. A generator would silently do nothing in both cases, so both are mistakes here.
  */
-import { callGuard, DecoraftError } from '../../../base/index.js';
+import { callGuard, DecoraftError } from '../../../toolkit/base/index.js';
 import type { Request, Steps } from './steps.js';
 
 const RUNS_ONCE = 'a step runs only once; to repeat it, call its method again';

@@ -5,13 +5,13 @@ import {
   getErrorMessageWithoutCode,
   hasCode,
   type Principal,
-} from '../../../base/index.js';
-import { isIndex, LIST_KEYS, machineId, operationId } from '../../../protocol/index.js';
-import type { BoundOperation } from '../../replica/registry/operation.js';
-import { AccessUndeclared, isDeliberate } from '../../replica/execution/replies.js';
-import { CallFailed } from '../../replica/execution/user-calls.js';
-import type { ReplicaCore } from '../../replica/replica-core.js';
-import { findBug } from '../../fields/bugs.js';
+} from '../../../toolkit/base/index.js';
+import { isIndex, LIST_KEYS, machineId, operationId } from '../../../toolkit/protocol/index.js';
+import type { BoundOperation } from '../../../toolkit/state-machine/replica/registry/operation.js';
+import { AccessUndeclared, isDeliberate } from '../../../toolkit/state-machine/replica/execution/replies.js';
+import { CallFailed } from '../../../toolkit/state-machine/replica/execution/user-calls.js';
+import type { ReplicaCore } from '../../../toolkit/state-machine/replica/replica-core.js';
+import { findBug } from '../../../toolkit/state-machine/fields/bugs.js';
 import { encodeErrorReply, HopelessStep } from './hopeless-step.js';
 import type { ServiceCall } from './journal.js';
 import type { StepReply } from './step-replies.js';

@@ -1,6 +1,6 @@
 /** Records the replies to steps in the journal. Runs no code of the workflow. */
-import { bytesToKey } from '../../../base/index.js';
-import type { StableError } from '../../../protocol/index.js';
+import { bytesToKey } from '../../../toolkit/base/index.js';
+import type { Call, StableError } from '../../../toolkit/protocol/index.js';
 import { describeDoubt } from './execution.js';
 import {
   createLimitError,
@@ -134,4 +134,10 @@ function drawBackoffMs(
   const doublings = Math.min(failures - 1, MAX_DOUBLINGS);
   const longestMs = Math.min(maxBackoffMs, backoffMs * (1 << doublings));
   return (longestMs * (1 + random)) / 2;
+}
+
+/** Proposed by the leader: runs the internal command that passes the outcome of a service call to a workflow. */
+export interface ServiceReplyProposal {
+  readonly kind: 'workflows.reply';
+  readonly call: Call;
 }

@@ -1,7 +1,7 @@
 /** Begins the steps that a workflow requests: records each in the journal, and sends its message, if any. */
-import { bytesToKey, DecoraftError, getErrorMessageWithoutCode } from '../../../base/index.js';
-import { checkEntityKey, type StableError } from '../../../protocol/index.js';
-import { hashString } from '../../../rows/index.js';
+import { bytesToKey, DecoraftError, getErrorMessageWithoutCode } from '../../../toolkit/base/index.js';
+import { checkEntityKey, type StableError } from '../../../toolkit/protocol/index.js';
+import { hashString } from '../../../toolkit/rows/index.js';
 import type { JournalCodec } from './journal-codec.js';
 import {
   createLimitError,
@@ -19,7 +19,7 @@ import type { AwaitedStep } from './replay.js';
 import type { RunMessages } from './run-messages.js';
 import type { MachineRequest, ServiceRequest, StepRequest } from './steps.js';
 import { isInterrupted } from './waits.js';
-import type { InstanceChange } from '../../transaction/changes.js';
+import type { InstanceChange } from '../../../toolkit/state-machine/transaction/changes.js';
 
 export const CANCELLED: StableError = { code: 'Cancelled', message: 'the run was cancelled' };
 

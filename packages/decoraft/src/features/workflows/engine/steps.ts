@@ -7,9 +7,14 @@
  * The code generator finds the calls of a workflow by the names `CommandStep`, `QueryStep` and `ServiceStep`,
  * and its steps by the name `Fork`. So these types must keep their names.
  */
-import { is, parseOptions } from '../../../base/index.js';
-import type { StateMachine } from '../../api/machine.js';
-import type { ChildAddress, ClassOf, InstanceOf, MachineAddress } from '../../api/names.js';
+import { is, parseOptions } from '../../../toolkit/base/index.js';
+import type { StateMachine } from '../../../toolkit/state-machine/api/machine.js';
+import type {
+  ChildAddress,
+  ClassOf,
+  InstanceOf,
+  MachineAddress,
+} from '../../../toolkit/state-machine/api/names.js';
 
 /** A part of a workflow. It does nothing until `yield*` runs it, which returns its result or throws. */
 export type Steps<Result> = Generator<StepRequest | Fork | Continuation, Result, unknown>;

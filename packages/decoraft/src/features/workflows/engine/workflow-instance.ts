@@ -3,15 +3,27 @@
  * reasons. It has the class of the run's release, while the entity has the current class. And it has no
  * access to the running command, so the workflow cannot cause an effect that each replay would repeat.
  */
-import { ANONYMOUS, copyPrincipal, DecoraftError, getActor, keyToBytes } from '../../../base/index.js';
-import { type CommandContext, getRunning, type Running, setKey, StateMachine } from '../../api/machine.js';
-import type { MachineClass } from '../../replica/machines/definition.js';
+import {
+  ANONYMOUS,
+  copyPrincipal,
+  DecoraftError,
+  getActor,
+  keyToBytes,
+} from '../../../toolkit/base/index.js';
+import {
+  type CommandContext,
+  getRunning,
+  type Running,
+  setKey,
+  StateMachine,
+} from '../../../toolkit/state-machine/api/machine.js';
+import type { MachineClass } from '../../../toolkit/state-machine/replica/machines/definition.js';
 import type { Journal } from './journal.js';
 import type { StepFactory } from './step-factory.js';
 import type { Runnable, Steps } from './steps.js';
-import { getSemantics } from '../../semantics/versions.js';
-import { instantiate } from '../../realm/realm.js';
-import { SeededSources, type Sources } from '../../realm/sources.js';
+import { getSemantics } from '../../../toolkit/state-machine/semantics/versions.js';
+import { instantiate } from '../../../toolkit/state-machine/realm/realm.js';
+import { SeededSources, type Sources } from '../../../toolkit/state-machine/realm/sources.js';
 
 type Helper = (this: StateMachine, ...args: unknown[]) => Steps<unknown>;
 

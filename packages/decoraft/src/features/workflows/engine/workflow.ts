@@ -5,8 +5,14 @@
  * `Run`. Other instances only exist for one replay: the user's `run` method executes on them, and uses the protected
  * methods to create steps (see `workflow-instance.ts`).
  */
-import { areEqualBytes, DecoraftError, getActor, getUser, type Principal } from '../../../base/index.js';
-import { hasEnded, type RunState, type RunStatus } from '../../../protocol/index.js';
+import {
+  areEqualBytes,
+  DecoraftError,
+  getActor,
+  getUser,
+  type Principal,
+} from '../../../toolkit/base/index.js';
+import { hasEnded, type RunState, type RunStatus } from '../../../toolkit/protocol/index.js';
 import {
   cmd,
   type CommandOptions,
@@ -17,10 +23,15 @@ import {
   type OptionalCallDecorator,
   qry,
   type RoleOptions,
-} from '../../api/decorators.js';
-import { getRunning, StateMachine } from '../../api/machine.js';
-import type { ChildAddress, ClassOf, InstanceOf, MachineAddress } from '../../api/names.js';
-import { markStateless } from '../../modules/machine-classes.js';
+} from '../../../toolkit/state-machine/api/decorators.js';
+import { getRunning, StateMachine } from '../../../toolkit/state-machine/api/machine.js';
+import type {
+  ChildAddress,
+  ClassOf,
+  InstanceOf,
+  MachineAddress,
+} from '../../../toolkit/state-machine/api/names.js';
+import { markStateless } from '../../../toolkit/state-machine/modules/machine-classes.js';
 import { Intervention } from './intervention.js';
 import type { Journal } from './journal.js';
 import { createRunRecord, Run } from './run.js';
@@ -37,7 +48,7 @@ import type {
   WaitOptions,
 } from './steps.js';
 import { getStepFactory, listUserFields, WorkflowContext } from './workflow-instance.js';
-import type { InstanceChange } from '../../transaction/changes.js';
+import type { InstanceChange } from '../../../toolkit/state-machine/transaction/changes.js';
 
 type SignalMethod = (this: Workflow, ...args: unknown[]) => unknown;
 

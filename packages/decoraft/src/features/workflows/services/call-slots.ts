@@ -1,5 +1,5 @@
-import { type Clock, createDeferred, getCeiling, Ledger, sleep } from '../../base/index.js';
-import type { Account } from '../../rpc/index.js';
+import { type Clock, createDeferred, getCeiling, Ledger, sleep } from '../../../toolkit/base/index.js';
+import type { Account } from '../../../toolkit/rpc/index.js';
 
 /** The largest fraction of a service's slots that the runs of one user may take. */
 const USER_SHARE = 1 / 8;

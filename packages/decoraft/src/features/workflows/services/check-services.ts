@@ -1,7 +1,7 @@
-import { DecoraftError } from '../../base/index.js';
-import { requiresRelease } from '../../project/index.js';
-import type { RpcServer } from '../../rpc/server/index.js';
-import { getDefinition, getOriginal, type StateMachine } from '../../state-machine/index.js';
+import { DecoraftError } from '../../../toolkit/base/index.js';
+import { requiresRelease } from '../../../toolkit/project/index.js';
+import type { RpcServer } from '../../../toolkit/rpc/server/index.js';
+import { getDefinition, getOriginal, type StateMachine } from '../../../toolkit/state-machine/index.js';
 
 /**
  * Refuses a production node that no longer registers a service which the runs of an earlier release call.

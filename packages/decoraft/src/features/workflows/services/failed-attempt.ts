@@ -1,6 +1,7 @@
-import { getErrorMessage, type Logger } from '../../base/index.js';
-import { encodeValue } from '../../rpc/index.js';
-import { HopelessStep, type StepReply } from '../../state-machine/index.js';
+import { getErrorMessage, type Logger } from '../../../toolkit/base/index.js';
+import { encodeValue } from '../../../toolkit/rpc/index.js';
+import { HopelessStep } from '../engine/hopeless-step.js';
+import type { StepReply } from '../engine/step-replies.js';
 
 /** The limit on the characters of an error message that the journal stores for a failed attempt. */
 const MAX_REASON_LENGTH = 500;

@@ -1,41 +1,45 @@
-import { createRefusal, type Logger, ThrottledLogger } from '../../base/index.js';
-import { getLeaderNode, type GroupHost } from '../../host/index.js';
-import { GROUP_METHOD, isChildGroup, machineId } from '../../protocol/index.js';
-import { type Account, type CallContext, decodeValue, encodeValue, type Method } from '../../rpc/index.js';
-import type { RpcServer } from '../../rpc/server/index.js';
-import type { StepQuery, StepReply } from '../../state-machine/index.js';
+import { createRefusal, type Logger, ThrottledLogger } from '../../../toolkit/base/index.js';
+import { getLeaderNode, type GroupHost } from '../../../toolkit/host/index.js';
+import { isChildGroup, machineId } from '../../../toolkit/protocol/index.js';
+import {
+  type Account,
+  type CallContext,
+  decodeValue,
+  encodeValue,
+  type Method,
+} from '../../../toolkit/rpc/index.js';
+import type { RpcServer } from '../../../toolkit/rpc/server/index.js';
+import { ServerGroups } from '../../../toolkit/server/index.js';
+import { Workflows } from '../engine/feature.js';
+import type { StepQuery } from '../engine/step-query.js';
+import type { StepReply } from '../engine/step-replies.js';
 import { reportFailedAttempt } from './failed-attempt.js';
 
+/** Unary, between the leaders of two groups: takes a `StepQuery`, and returns a `StepReply`. */
+const QUERY_STEP_METHOD = 'query-step';
 const FORWARD_TIMEOUT_MS = 5_000;
 
 /** The time for which a new leader treats queries as repeated. It covers a forwarded query and its retry. */
 const SUSPECT_MS = 2 * FORWARD_TIMEOUT_MS;
-
-/** Reaches the other parts of a split group. */
-export interface Neighbours {
-  /** May repeat the call until the timeout. */
-  callLeader(group: string, method: string, payload: Uint8Array, timeoutMs: number): Promise<Uint8Array>;
-}
 
 /**
  * Takes a query step to the leader of the group that holds its receiver, and runs it there. In a split group,
  * the query passes from neighbour to neighbour, as a message does.
  */
 export class QueryRouter {
-  /** Set by the placement of the node, without which no group can split. */
-  neighbours: Neighbours | undefined;
   readonly method: Method = {
     kind: 'unary',
-    name: GROUP_METHOD.queryStep,
+    name: QUERY_STEP_METHOD,
+    access: 'node',
     handle: async (payload, call) =>
       encodeValue(await this.#receive(decodeValue(payload) as StepQuery, call)),
   };
   readonly #host: GroupHost;
-  readonly #server: Pick<RpcServer, 'getAccount'>;
+  readonly #server: RpcServer;
   readonly #logger: Logger;
   #firstQueryOfTerm = { term: 0, atMs: 0 };
 
-  constructor(host: GroupHost, server: Pick<RpcServer, 'getAccount'>) {
+  constructor(host: GroupHost, server: RpcServer) {
     this.#host = host;
     this.#server = server;
     this.#logger = new ThrottledLogger(host.ports.logger, host.ports.clock);
@@ -62,13 +66,13 @@ export class QueryRouter {
   #read(query: StepQuery, account: Account | undefined): StepReply | Promise<StepReply> {
     const { containment, replica, state } = getLeaderNode(this.#host);
     // Until its first snapshot, a new replica of a part looks like a whole group without entities.
-    if (!replica.split.isChild && isChildGroup(this.#host.group))
+    if (!replica.features.ownership.isChild && isChildGroup(this.#host.group))
       throw createRefusal('Unavailable', `the group ${this.#host.group} has not received its keys yet`);
-    replica.split.assertReady();
+    replica.features.ownership.assertReady();
     const machine = replica.machines.translateId(machineId(query.machine));
-    const neighbour = replica.split.findHolder({ machine, key: query.key });
+    const neighbour = replica.features.ownership.findHolder({ machine, key: query.key });
     if (neighbour !== undefined) return this.#forward(neighbour, query);
-    const read = (): StepReply => replica.workflows.query(query);
+    const read = (): StepReply => replica.get(Workflows).query(query);
     const work = this.#mayBeRepeated(state.term) ? () => containment.runRetry(read) : read;
     return account ? account.measure(work) : work();
   }
@@ -81,14 +85,10 @@ export class QueryRouter {
   }
 
   async #forward(group: string, query: StepQuery): Promise<StepReply> {
-    if (!this.neighbours) throw createRefusal('Unavailable', `this node cannot reach the group ${group} yet`);
+    const { placed } = ServerGroups.of(this.#server);
+    if (!placed) throw createRefusal('Unavailable', `this node cannot reach the group ${group} yet`);
     const request = encodeValue(query);
-    const response = await this.neighbours.callLeader(
-      group,
-      GROUP_METHOD.queryStep,
-      request,
-      FORWARD_TIMEOUT_MS,
-    );
+    const response = await placed.callLeader(group, QUERY_STEP_METHOD, request, FORWARD_TIMEOUT_MS);
     return decodeValue(response) as StepReply;
   }
 

@@ -1,8 +1,9 @@
 /** Calls a service for a step, and sorts each outcome into a kind of `StepReply`. */
-import { encodeValue } from '../../rpc/index.js';
-import type { RpcServer } from '../../rpc/server/index.js';
-import { checkResult, findFinalError } from '../../service/index.js';
-import { encodeErrorReply, HopelessStep, type StepReply } from '../../state-machine/index.js';
+import { encodeValue } from '../../../toolkit/rpc/index.js';
+import type { RpcServer } from '../../../toolkit/rpc/server/index.js';
+import { checkResult, findFinalError } from '../../../toolkit/service/index.js';
+import { encodeErrorReply, HopelessStep } from '../engine/hopeless-step.js';
+import type { StepReply } from '../engine/step-replies.js';
 
 export type LocalServices = Pick<RpcServer, 'callLocally' | 'findUnaryMethod'>;
 

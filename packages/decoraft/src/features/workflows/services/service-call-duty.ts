@@ -2,7 +2,7 @@
  * # Service calls of workflows
  *
  * A command may do no I/O. So when a workflow calls a service, its run only records a pending step, and appears in a
- * queue on disk (see `state-machine/features/workflows/feature.ts`). This folder works through that queue, on the
+ * queue on disk (see `features/workflows/engine/feature.ts`). This folder works through that queue, on the
  * leader:
  *
  * 1. It finds a step that is ready, and calls the service on this node.
@@ -29,10 +29,11 @@ import {
   type Principal,
   sleep,
   ThrottledLogger,
-} from '../../base/index.js';
-import type { Duty, HostPorts, RaftNode } from '../../host/index.js';
-import { encodeProposal, type MachineId, type Proposal } from '../../protocol/index.js';
-import type { RpcServer } from '../../rpc/server/index.js';
+} from '../../../toolkit/base/index.js';
+import type { Duty, HostPorts, RaftNode } from '../../../toolkit/host/index.js';
+import { encodeProposal, type MachineId, type Proposal } from '../../../toolkit/protocol/index.js';
+import type { RpcServer } from '../../../toolkit/rpc/server/index.js';
+import { Workflows } from '../engine/feature.js';
 import { ServiceCaller, type ServiceCallerOptions } from './service-caller.js';
 
 /** The pause after a new leader has failed to confirm that its state is current. */
@@ -60,7 +61,7 @@ export class ServiceCallDuty implements Duty {
 
   leadershipChanged(node: RaftNode): void {
     this.stopped();
-    if (node.isLeader && node.replica.workflows.machines.size > 0) void this.#lead(node);
+    if (node.isLeader && node.replica.get(Workflows).machines.size > 0) void this.#lead(node);
   }
 
   maintain(): void {
@@ -82,7 +83,7 @@ export class ServiceCallDuty implements Duty {
       if (this.#caller === caller) this.#dispatch(node, caller);
     };
     const caller = new ServiceCaller({
-      workflows: node.replica.workflows,
+      workflows: node.replica.get(Workflows),
       server: this.#server,
       clock,
       logger: this.#logger,
@@ -103,7 +104,7 @@ export class ServiceCallDuty implements Duty {
 
   #dispatch({ defersWork, replica, snapshots }: RaftNode, caller: ServiceCaller): void {
     // The state is incomplete during the import of a split, and while a snapshot is restored. `maintain` tries again.
-    if (!replica.split.isReady || snapshots.whenRestored()) return;
+    if (!replica.features.ownership.isReady || snapshots.whenRestored()) return;
     // The outcome of a call continues its run, which must not happen before an expected switch.
     if (defersWork) return;
     try {

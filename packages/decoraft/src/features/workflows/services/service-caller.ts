@@ -10,20 +10,16 @@ import {
   type Principal,
   sleep,
   withoutQuotas,
-} from '../../base/index.js';
-import { type MachineId, operationId, RESUME, type ServiceReplyProposal } from '../../protocol/index.js';
-import { encodeValue } from '../../rpc/index.js';
-import type { RpcServer } from '../../rpc/server/index.js';
-import {
-  findReadyCall,
-  getSemantics,
-  getUser,
-  HopelessStep,
-  type Replica,
-  type ServiceCall,
-  type StepQuery,
-  type StepReply,
-} from '../../state-machine/index.js';
+} from '../../../toolkit/base/index.js';
+import { type MachineId, operationId, RESUME } from '../../../toolkit/protocol/index.js';
+import { encodeValue } from '../../../toolkit/rpc/index.js';
+import type { RpcServer } from '../../../toolkit/rpc/server/index.js';
+import { getSemantics, getUser } from '../../../toolkit/state-machine/index.js';
+import type { Workflows } from '../engine/feature.js';
+import { HopelessStep } from '../engine/hopeless-step.js';
+import { findReadyCall, type ServiceCall } from '../engine/journal.js';
+import type { StepQuery } from '../engine/step-query.js';
+import type { ServiceReplyProposal, StepReply } from '../engine/step-replies.js';
 import { CallSlots, ReplyPacer } from './call-slots.js';
 import { reportFailedAttempt } from './failed-attempt.js';
 import { attemptServiceCall, type LocalServices } from './service-attempt.js';
@@ -35,7 +31,7 @@ const MAX_CALLS = 256;
 const REPLY_RETRY_MS = 1_000;
 
 export interface ServiceCallerOptions {
-  readonly workflows: Replica['workflows'];
+  readonly workflows: Workflows;
   readonly server: LocalServices & Pick<RpcServer, 'getAccount' | 'getMaxConcurrentCalls'>;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -296,7 +292,7 @@ function createProposal(attempt: Attempt, { data, kind }: StepReply): ServiceRep
   const { machine, runId, runUuid, stepNumber } = attempt;
   // The first argument of any call of an entity is its key.
   const args = encodeValue([runId, { uuid: runUuid, step: stepNumber }, kind, data]);
-  return { kind: 'service-reply', call: { machine, operation: operationId(RESUME), args } };
+  return { kind: 'workflows.reply', call: { machine, operation: operationId(RESUME), args } };
 }
 
 /** Makes the first entry of a map its last in the order of iteration. */

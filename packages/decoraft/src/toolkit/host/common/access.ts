@@ -1,7 +1,6 @@
 import {
   type Access,
   ADMIN_ROLE,
-  BACKEND_ROLE,
   type CheckAccess,
   createRefusal,
   DecoraftError,
@@ -31,24 +30,7 @@ const GROUP_ACCESS: Readonly<Record<keyof typeof GROUP_METHOD, NonNullable<Acces
   children: 'anyone',
   join: ADMIN,
   joinCheck: ADMIN,
-  promote: ADMIN,
-  remove: ADMIN,
-  transfer: ADMIN,
-  rollBack: ADMIN,
-  findStrandedCalls: ADMIN,
-  removeMachine: ADMIN,
-  configure: ADMIN,
-  endSessions: ADMIN,
-  repair: ADMIN,
-  erase: [ADMIN_ROLE, BACKEND_ROLE],
-  holdCommands: ADMIN,
-  pause: ADMIN,
-  listMessages: ADMIN,
-  findRange: ADMIN,
-  resolveMessages: ADMIN,
-  listFaults: ADMIN,
-  decideCall: ADMIN,
-  acceptState: ADMIN,
+  listFaults: 'node',
   step: 'node',
   promise: 'node',
   identify: 'node',
@@ -69,8 +51,6 @@ const GROUP_ACCESS: Readonly<Record<keyof typeof GROUP_METHOD, NonNullable<Acces
   checkMembership: 'node',
   viewers: 'node',
   noSpace: 'node',
-  deliver: 'node',
-  queryStep: 'node',
 };
 
 const ACCESS_BY_NAME: ReadonlyMap<string, Access> = new Map(
@@ -175,7 +155,7 @@ export function assertOwnSession(
  * Sessions belong to an ID, so another token of that ID must neither acknowledge events nor keep it alive.
  */
 export function findConsumerRefusal(
-  { checker, named }: Replica,
+  { checker, features: { named } }: Replica,
   session: SessionId,
   context: CallContext,
   group: string,

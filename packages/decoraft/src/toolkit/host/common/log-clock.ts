@@ -1,5 +1,6 @@
 import type { Clock, Logger } from '../../base/index.js';
-import type { Message } from '../../raft/index.js';
+import { readEntryTime } from '../../protocol/index.js';
+import type { Entry, Message } from '../../raft/index.js';
 
 /** The clocks of a node when it sent a message. Times are in milliseconds since 1970. */
 export interface ClockReading {
@@ -162,4 +163,9 @@ export class LogClock {
     if (leadMs > TOLERANCE_MS) this.#offsetMs -= Math.min(leadMs, elapsedMs * MAX_SLOW_DOWN);
     if (lagMs > 0 && lagMs <= MAX_DRIFT_MS) this.#offsetMs += Math.min(lagMs, elapsedMs * MAX_SPEED_UP);
   }
+}
+
+/** Returns the log time after `entry`, given the time before it. Raft's own entries have no time. */
+export function advanceLogTime(timeMs: number, { data, kind }: Entry): number {
+  return kind === 'normal' && data.length > 0 ? Math.max(timeMs, Math.ceil(readEntryTime(data))) : timeMs;
 }

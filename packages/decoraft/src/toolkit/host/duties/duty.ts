@@ -19,6 +19,10 @@ export interface Duty {
   waits?(node: RaftNode): readonly Wait[];
   /** Adds to the description of the group, which every client may read. */
   describe?(node: RaftNode): Partial<GroupInfo>;
+  /** Lists the conditions that need an operator, each with its next step. Every client may read them. */
+  listNotices?(node: RaftNode): readonly string[];
+  /** Throws to refuse the request of a client before the leader appends it. */
+  checkRequest?(): void;
   /** The node is about to close in an orderly way, and still runs. Must resolve within a few seconds. */
   flush?(): Promise<void>;
   /** The node is no longer a member. Its service stays registered, so no stream ends by itself. */
@@ -34,10 +38,12 @@ export class Duties {
   readonly #all: Duty[] = [];
   /** The few duties that follow the apply loop. */
   readonly #following: Duty[] = [];
+  readonly #checking: Duty[] = [];
 
   add(...duties: readonly Duty[]): void {
     this.#all.push(...duties);
     this.#following.push(...duties.filter((duty) => 'applied' in duty));
+    this.#checking.push(...duties.filter((duty) => 'checkRequest' in duty));
   }
 
   notify(
@@ -53,6 +59,14 @@ export class Duties {
 
   waits(node: RaftNode): readonly Wait[] {
     return this.#all.flatMap((duty) => duty.waits?.(node) ?? []);
+  }
+
+  listNotices(node: RaftNode): readonly string[] {
+    return this.#all.flatMap((duty) => duty.listNotices?.(node) ?? []);
+  }
+
+  checkRequest(): void {
+    for (const duty of this.#checking) duty.checkRequest!();
   }
 
   describe(node: RaftNode): Partial<GroupInfo> {

@@ -2,12 +2,10 @@
 import {
   createRefusal,
   DecoraftError,
-  getErrorMessage,
   getErrorMessageWithoutCode,
   hasCode,
   NO_BYTES,
   sleep,
-  type Wait,
 } from '../../base/index.js';
 import {
   addStrandedCalls,
@@ -16,11 +14,12 @@ import {
   GROUP_METHOD,
   type MachineDefinition,
   type RollbackRequest,
+  type RollbackStep,
   type StrandedCalls,
   type StrandedReport,
   type StrandedRequest,
 } from '../../protocol/index.js';
-import { type CallContext, type Caller, decodeValue, encodeValue, type Method } from '../../rpc/index.js';
+import { type Caller, decodeValue, encodeValue, type Method } from '../../rpc/index.js';
 import {
   mayStrandCalls,
   planRollback,
@@ -32,7 +31,6 @@ import { getLeaderNode, getStartedNode, type GroupHost } from '../node/group-hos
 import type { RaftNode } from '../node/raft-node.js';
 import { callPeer } from '../peers/call-peer.js';
 import type { ActiveMachines } from '../snapshots/catch-up.js';
-import type { Duty } from './duty.js';
 
 /** A member that is down delays a rollback by at most this time. */
 const CHECK_TIMEOUT_MS = 500;
@@ -41,86 +39,55 @@ const SEARCH_SLICE_MS = 10;
 const SEARCH_LIMIT_MS = 1_000;
 
 /** Switches applications to the releases that an operator has chosen, or that the root of a split group runs. */
-export class Rollbacks implements Duty {
+export class Rollbacks {
   readonly methods: readonly Method[] = [
-    { kind: 'unary', name: GROUP_METHOD.rollBack, handle: (payload, call) => this.#rollBack(payload, call) },
-    { kind: 'unary', name: GROUP_METHOD.findStrandedCalls, handle: (payload) => this.#findStranded(payload) },
     { kind: 'unary', name: GROUP_METHOD.checkMachines, handle: (payload) => this.#checkMachines(payload) },
     { kind: 'unary', name: GROUP_METHOD.activeMachines, handle: () => this.#listActive() },
   ];
   readonly #host: GroupHost;
   readonly #service: number;
-  #isFollowing = false;
-  /** The reason why the last attempt to follow the root has failed. */
-  #obstacle: string | undefined;
-  /** See `SplitState.settingsIndex`. */
-  #seenSettingsIndex = 0;
 
   constructor(host: GroupHost, service: number) {
     this.#host = host;
     this.#service = service;
   }
 
-  /** Follows the root as soon as its settings have arrived. {@link maintain} repeats an attempt that has failed. */
-  applied(): void {
-    const node = this.#host.servingNode;
-    if (!node || node.replica.split.state.settingsIndex === this.#seenSettingsIndex) return;
-    this.#seenSettingsIndex = node.replica.split.state.settingsIndex;
-    this.#host.ports.soon(() => this.maintain(node));
-  }
-
-  maintain(node: RaftNode): void {
-    const definitions = node.isLeader ? node.replica.split.listDefinitionsToCopy() : [];
-    if (definitions.length === 0) this.#obstacle = undefined;
-    if (definitions.length === 0 || this.#isFollowing) return;
-    this.#isFollowing = true;
-    void this.#switch(node, definitions)
-      .catch((thrown: unknown) => (this.#obstacle = getErrorMessage(thrown)))
-      .finally(() => (this.#isFollowing = false));
-  }
-
-  waits(): readonly Wait[] {
-    const details = this.#obstacle;
-    return details === undefined ? [] : [{ what: 'its switch to the releases of its root group', details }];
-  }
-
-  async #rollBack(payload: Uint8Array, { caller }: CallContext): Promise<Uint8Array> {
+  /** See `AdminService.rollBack`. */
+  async rollBack(request: RollbackRequest, caller: Caller | undefined): Promise<readonly RollbackStep[]> {
     const node = getLeaderNode(this.#host);
-    const request = checkRequest(decodeValue(payload));
     await node.reads.linearize();
-    const { split } = node.replica;
-    if (split.isChild) throw split.createRootError('roll back');
+    node.replica.features.ownership.assertRoot('roll back');
     const planned = planRollback(node.replica, request);
     const steps = planned.map(({ step }) => step);
-    if (request.isDryRun) return encodeValue(steps);
+    if (request.isDryRun) return steps;
 
     const refusal = steps.find((step) => step.refusal !== undefined)?.refusal;
     if (refusal !== undefined) throw new DecoraftError('InvalidArgument', refusal);
     const due = planned.filter(({ step }) => step.from !== step.to);
     const definitions = due.flatMap((each) => each.definitions);
-    if (due.length > 0) await this.#switch(node, definitions, caller);
+    if (due.length > 0) await this.switchTo(node, definitions, caller);
     for (const { step } of due) {
       const message = step.isCancellation
         ? `an operator has cancelled the switch of ${step.application} to release ${step.from}`
         : `an operator has switched ${step.application} from release ${step.from} to ${step.to}`;
       this.#host.ports.logger.log('warn', message, { principal: caller?.principal.id });
     }
-    return encodeValue(steps);
+    return steps;
   }
 
-  async #findStranded(payload: Uint8Array): Promise<Uint8Array> {
+  /** See `AdminService.findStrandedCalls`. */
+  async findStranded(request: StrandedRequest): Promise<StrandedReport> {
     const node = getLeaderNode(this.#host);
-    const request = Object(decodeValue(payload)) as StrandedRequest;
     await node.reads.linearize();
     const { replica } = node;
     const definitions =
       'targets' in request
         ? request.targets
-        : planRollback(replica, checkRequest(request.rollback)).flatMap((each) => each.definitions);
+        : planRollback(replica, request.rollback).flatMap((each) => each.definitions);
     const targets = definitions.filter((definition) => mayStrandCalls(replica, definition));
     const found = await this.#search(node, targets);
-    const children = replica.split.state.children.map(({ group }) => group);
-    return encodeValue({ ...found, targets, children } satisfies StrandedReport);
+    const children = replica.features.ownership.children.map(({ group }) => group);
+    return { ...found, targets, children };
   }
 
   async #search(
@@ -144,7 +111,7 @@ export class Rollbacks implements Duty {
   }
 
   /** @throws DecoraftError `SchemaMismatch` if a member lacks the code, or the code refuses the state. */
-  async #switch(node: RaftNode, machines: readonly MachineDefinition[], caller?: Caller): Promise<void> {
+  async switchTo(node: RaftNode, machines: readonly MachineDefinition[], caller?: Caller): Promise<void> {
     const { activations } = node.replica.machines;
     const replaces = machines.map(({ machine }) => activations.of(machine)?.release ?? 0);
     // A member that is down has run the active release, and so has the earlier ones. It may lack a later one.
@@ -206,14 +173,4 @@ export class Rollbacks implements Duty {
     const { machines, visibleIndex } = getStartedNode(this.#host).replica;
     return encodeValue({ index: visibleIndex, machines: machines.activations.all } satisfies ActiveMachines);
   }
-}
-
-function checkRequest(value: unknown): RollbackRequest {
-  const request = Object(value) as RollbackRequest;
-  const { application = '', to = 'newest' } = request;
-  if (typeof application !== 'string')
-    throw new DecoraftError('InvalidArgument', `application must be a name, got ${typeof application}`);
-  if (to !== 'newest' && !Number.isInteger(to))
-    throw new DecoraftError('InvalidArgument', `to must be the number of a release or 'newest', got ${to}`);
-  return request;
 }

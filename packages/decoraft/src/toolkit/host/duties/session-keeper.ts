@@ -61,7 +61,7 @@ export class SessionKeeper implements Duty {
   /** Ends all sessions of a principal. Resolves with their number. */
   async endSessions(principal: string): Promise<number> {
     const node = getLeaderNode(this.#host);
-    if (node.replica.split.isChild) throw node.replica.split.createRootError('open or close sessions');
+    node.replica.features.ownership.assertRoot('open or close sessions');
     await node.reads.linearize();
     const sessions = node.replica.sessions.ofPrincipal(principal).map(({ id }) => id);
     if (sessions.length > 0) await node.proposer.proposeOwn({ kind: 'expire-sessions', sessions });
@@ -79,7 +79,7 @@ export class SessionKeeper implements Duty {
     const { isRevoked, quotas } = this.#options;
     const { replica } = node;
     // The root decides for all its descendants whether a client is alive, and has room.
-    const isRoot = !replica.split.isChild;
+    const isRoot = !replica.features.ownership.isChild;
     const sessions = [
       ...this.#monitor.expired(isRoot ? replica.sessions.alive() : [], nowMs, isRevoked),
       ...quotas.findExcess(replica, nowMs),

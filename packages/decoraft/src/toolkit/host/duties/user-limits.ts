@@ -248,7 +248,10 @@ function isRetry({ sessions }: Replica, proposal: Proposal, count: number): bool
 }
 
 /** Returns the outcome of a proposal that names an unknown session or subscription. */
-function findNoEffect({ sessions, split, subscriptions }: Replica, proposal: Proposal): Outcome | undefined {
+function findNoEffect(
+  { features, sessions, subscriptions }: Replica,
+  proposal: Proposal,
+): Outcome | undefined {
   const session = getSession(proposal);
   if (session !== undefined && !sessions.get(session)) {
     const message = `session ${session} has expired; the next command opens a new one`;
@@ -257,7 +260,7 @@ function findNoEffect({ sessions, split, subscriptions }: Replica, proposal: Pro
   if (proposal.kind !== 'unsubscribe') return undefined;
   const known = subscriptions.get(proposal.subscription) ?? subscriptions.ended(proposal.subscription);
   if (known?.session === session) return undefined;
-  return split.children.length > 0 ? MAY_HAVE_MOVED : { kind: 'value', value: NO_BYTES };
+  return features.ownership.hasHandedOver ? MAY_HAVE_MOVED : { kind: 'value', value: NO_BYTES };
 }
 
 function countKeptBytes(replica: Replica, sessions: readonly Session[]): number {
@@ -279,11 +282,11 @@ function countKeptReplyBytes(sessions: readonly Session[], origin?: RequestId): 
 }
 
 /** Counts the events of a topic once. A named subscription has its own limits. */
-function countKeptEventBytes({ named, subscriptions }: Replica, sessions: readonly Session[]): number {
+function countKeptEventBytes({ features, subscriptions }: Replica, sessions: readonly Session[]): number {
   const byTopic = new Map<string, number>();
   for (const { id } of sessions) {
     for (const { key, pendingBytes, pendingCount } of subscriptions.ofSession(id)) {
-      if (pendingCount > 0 && !named.topic(key))
+      if (pendingCount > 0 && !features.named.findLimits(key))
         byTopic.set(key, Math.max(byTopic.get(key) ?? 0, pendingBytes + pendingCount * ITEM_BYTES));
     }
   }

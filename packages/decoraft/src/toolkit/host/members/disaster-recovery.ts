@@ -23,7 +23,12 @@ import {
   toTerm,
 } from '../../raft/index.js';
 import { decodeValue, encodeValue } from '../../rpc/index.js';
-import { pauseSnapshot, removeSessions, Replica } from '../../state-machine/index.js';
+import {
+  type FeatureClass,
+  removeSessions,
+  Replica,
+  type ReplicaSnapshotHeader,
+} from '../../state-machine/index.js';
 import { encodeNodeSnapshotHeader, readNodeSnapshot } from '../common/group-state.js';
 import { getMemberIds, listMembers, MemberDirectory } from '../common/members.js';
 
@@ -182,14 +187,13 @@ const MAX_ELAPSED_MS = 100 * 365 * 86_400_000;
 export async function* createRestoredSnapshot(
   replica: AsyncIterable<Uint8Array>,
   { clusterId, index, member }: RestoredGroupIdentity,
-  { isPaused = false } = {},
+  features: readonly FeatureClass[],
+  convertHead: (head: ReplicaSnapshotHeader) => ReplicaSnapshotHeader = (head) => head,
 ): AsyncGenerator<Uint8Array> {
   // Ids removed from the old group may be used in the new one.
   yield encodeNodeSnapshotHeader(encodeMembershipSnapshot({ clusterId, members: [member], retired: [] }));
-  const { sections } = new Replica({ encode: encodeValue, decode: decodeValue });
-  yield* removeSessions(replica, index, sections, (head) =>
-    isPaused ? pauseSnapshot(head, clusterId) : head,
-  );
+  const { sections } = new Replica({ encode: encodeValue, decode: decodeValue }, { features });
+  yield* removeSessions(replica, index, sections, convertHead);
 }
 
 /**

@@ -25,8 +25,13 @@ import {
   type SubscriptionPosition,
 } from '../../protocol/index.js';
 import { type Account, LONG_SLICE_MS } from '../../rpc/index.js';
-import type { DeliveryNotice, Replica, Subscription, Subscriptions } from '../../state-machine/index.js';
-import { NamedTopic } from '../../state-machine/features/named/index.js';
+import type {
+  DeliveryNotice,
+  NamedTopics,
+  Replica,
+  Subscription,
+  Subscriptions,
+} from '../../state-machine/index.js';
 import type { HostPorts } from '../common/ports.js';
 
 /** Maximum subscriptions in one entry, about 32 kB. */
@@ -188,7 +193,8 @@ export class EventDelivery {
       if (number <= subscription.seen) continue;
       this.#acknowledgements.note(id, position, account);
       isUrgent ||=
-        subscription.topic instanceof NamedTopic || isNearLimit(subscription, number, this.#replica);
+        this.#replica.features.named.findLimits(subscription.topic.key) !== undefined ||
+        isNearLimit(subscription, number, this.#replica);
       canSend = stream?.acknowledge(id, number) === true || canSend;
     }
     if (stream && canSend) {
@@ -228,9 +234,9 @@ export class EventDelivery {
   }
 
   #findSubscribers(): void {
-    const { named, subscriptions } = this.#replica;
+    const { features, subscriptions } = this.#replica;
     // The next consumer may have become the active one.
-    if (this.#endings.length > 0) for (const { key } of named.all) this.#changedTopics.add(key);
+    if (this.#endings.length > 0) for (const { key } of features.named.all) this.#changedTopics.add(key);
     for (const key of this.#changedTopics) {
       for (const subscription of subscriptions.topic(key)?.subscriptions ?? []) {
         const stream = this.#streams.get(subscription.session);
@@ -340,7 +346,7 @@ function groupByPosition(
 export class SessionEventStream implements AsyncIterator<Uint8Array, undefined> {
   readonly session: SessionId;
   readonly #subscriptions: Subscriptions;
-  readonly #named: Replica['named'];
+  readonly #named: NamedTopics;
   readonly #rows: Replica['rows'];
   readonly #port: StreamPort;
   readonly #subscriber: Subscriber | undefined;
@@ -356,14 +362,14 @@ export class SessionEventStream implements AsyncIterator<Uint8Array, undefined> 
 
   constructor(
     { positions, session }: SessionPositions,
-    { named, rows, subscriptions }: Replica,
+    { features, rows, subscriptions }: Replica,
     port: StreamPort,
     subscriber?: Subscriber,
   ) {
     this.#subscriber = subscriber;
     this.session = session;
     this.#subscriptions = subscriptions;
-    this.#named = named;
+    this.#named = features.named;
     this.#rows = rows;
     this.#port = port;
     for (const subscription of subscriptions.ofSession(session)) this.#add(subscription);
@@ -485,8 +491,8 @@ export class SessionEventStream implements AsyncIterator<Uint8Array, undefined> 
   /** The events of a named subscription have any parameters, so each needs its own permission. */
   #checkNextEvent({ sent, sentBytes, subscription }: Delivery): boolean {
     const { topic } = subscription;
-    if (!this.#subscriber || sentBytes > 0 || !(topic instanceof NamedTopic)) return true;
-    return this.#checkAccess(subscription, this.#named.getEventKey(topic, topic.at(sent)!));
+    const key = this.#subscriber && sentBytes === 0 ? this.#named.findEventKey(topic, sent) : undefined;
+    return key === undefined || this.#checkAccess(subscription, key);
   }
 
   #add(subscription: Subscription): Delivery | undefined {
@@ -545,7 +551,7 @@ export class SessionEventStream implements AsyncIterator<Uint8Array, undefined> 
         if (!next) continue;
         taken.push(next);
         bytes += next.bytes;
-        if (delivery.subscription.topic instanceof NamedTopic && isLate()) break;
+        if (this.#named.findLimits(delivery.subscription.topic.key) && isLate()) break;
       }
       delivery.isReady = canSendMore(delivery);
       delivery.isCaughtUp = delivery.sent === delivery.subscription.topic.end;
@@ -594,8 +600,8 @@ function canSendMore(delivery: Delivery): boolean {
 /** Whether a subscriber has used an eighth of its limit since its last logged position. */
 function isNearLimit(subscription: Subscription, number: number, replica: Replica): boolean {
   const { seen, topic } = subscription;
-  const { named } = replica;
-  const { pendingEventBytes, pendingEvents } = named.topic(topic.key) ? named.share : replica.limits.current;
+  const { pendingEventBytes, pendingEvents } =
+    replica.features.named.findLimits(topic.key) ?? replica.limits.current;
   return (
     (number - seen) * 8 >= pendingEvents ||
     (topic.bytesFrom(seen) - topic.bytesFrom(number)) * 8 >= pendingEventBytes

@@ -1,4 +1,4 @@
-import { createDeferred, createRefusal, DecoraftError, type Deferred } from '../../base/index.js';
+import { createDeferred, DecoraftError, type Deferred } from '../../base/index.js';
 import { NO_NODE, nodeId, type NodeId, type Raft, type Ready } from '../../raft/index.js';
 import { createClosedError } from '../common/errors.js';
 import type { NodeState } from '../common/node-view.js';
@@ -125,7 +125,10 @@ export class Leadership {
     }
     if (to !== undefined && !allowsSick && this.#parts.isSick(transferee)) {
       const message = `${transferee} cannot be made leader, because its disk is full or slow, or it has diverged`;
-      throw createRefusal('Unavailable', `${message}; choose another voter, or retry when it has recovered`);
+      throw new DecoraftError(
+        'InvalidArgument',
+        `${message}; choose another voter, or retry when it has recovered`,
+      );
     }
     const result = this.#parts.raft.transferLeadership(transferee);
     if (!result.ok) {

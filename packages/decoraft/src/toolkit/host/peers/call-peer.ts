@@ -9,9 +9,10 @@ type PeerPorts = Pick<HostPorts, 'clock'> & { readonly channels: Pick<Channels, 
 export interface PeerCall {
   readonly address: string;
   readonly service: number;
-  /** A value of `GROUP_METHOD`. */
+  /** The name of the method. */
   readonly method: string;
   readonly payload: Uint8Array;
+  readonly metadata?: Readonly<Record<string, string>> | undefined;
   /** Includes the time to connect. */
   readonly timeoutMs: number;
   readonly signal?: AbortSignal;
@@ -27,7 +28,7 @@ export interface PeerCall {
  */
 export async function callPeer(
   { channels, clock }: PeerPorts,
-  { address, isForwarded, method, payload, service, signal: cancelled, timeoutMs }: PeerCall,
+  { address, isForwarded, metadata, method, payload, service, signal: cancelled, timeoutMs }: PeerCall,
 ): Promise<Uint8Array> {
   const ending = new AbortController();
   const { signal } = ending;
@@ -38,7 +39,7 @@ export async function callPeer(
       ? reachPeer(channels, address, signal)
       : channels.channel(address, { signal });
     const channel = await reaching;
-    const options = { timeoutMs, signal, isRepeatable: isForwarded };
+    const options = { timeoutMs, signal, metadata, isRepeatable: isForwarded };
     return await channel.call(service, methodId(method), payload, options).catch((thrown: unknown) => {
       throw isForwarded ? toForwardingError(thrown, address, signal) : thrown;
     });

@@ -13,38 +13,12 @@ import { type Applied, findGrowth } from '../../state-machine/index.js';
 import { assertOwnSession, createNewCallCheck, findConsumerRefusal, measure } from '../common/access.js';
 import { identifyCall } from '../containment/fault-log.js';
 import type { DiskStatus } from '../duties/disk-status.js';
+import type { Duties } from '../duties/duty.js';
 import type { SessionKeeper } from '../duties/session-keeper.js';
 import type { SessionQuotas } from '../duties/user-limits.js';
 import type { SpaceQuota } from '../duties/space-quota.js';
 import type { RaftNode } from '../node/raft-node.js';
-import type { RepairService } from './repair-service.js';
 import type { SessionSequencer } from './session-sequencer.js';
-
-/** Proposals that only the leader itself may make. */
-const LEADER_ONLY: ReadonlySet<Proposal['kind']> = new Set([
-  'expire-sessions',
-  'events-seen',
-  'state-check',
-  'state-hashes',
-  'reject-states',
-  'configure',
-  'advance-time',
-  'user-turns',
-  'remove-machine',
-  'reuse-machine',
-  'agree-machines',
-  'hold-upgrades',
-  'split',
-  'deliver',
-  'delivered',
-  'repair',
-  'linked-repair',
-  'erase',
-  'resolve-messages',
-  'pause',
-  'service-reply',
-  'verdict',
-]);
 
 /** Allows for the difference between the wall clocks of two nodes. */
 const MAX_TICKET_LEAD_MS = 10_000;
@@ -96,15 +70,14 @@ interface Parts {
   readonly quotas: Pick<SessionQuotas, 'admit'>;
   readonly sessions: Pick<SessionKeeper, 'touch'>;
   readonly sequencer: SessionSequencer;
-  readonly repairs: Pick<RepairService, 'assertNotHeld'>;
+  readonly duties: Pick<Duties, 'checkRequest'>;
 }
 
 export function listCommandChecks(parts: Parts): CommandChecks {
   return {
     request: [
       checkDisk(parts),
-      checkHold(parts),
-      checkKind,
+      () => parts.duties.checkRequest(),
       checkOwnership,
       checkSession,
       checkTicket(parts),
@@ -124,20 +97,11 @@ function checkDisk({ disk }: Parts): RequestCheck {
   };
 }
 
-function checkHold({ repairs }: Parts): RequestCheck {
-  return () => repairs.assertNotHeld();
-}
-
-function checkKind({ proposal: { kind } }: CommandRequest): void {
-  if (LEADER_ONLY.has(kind))
-    throw new DecoraftError('PermissionDenied', `only the leader may propose ${kind}`);
-}
-
 function checkOwnership({ node, proposal }: CommandRequest): void {
-  const { split } = node.replica;
-  if (split.isChild && !('origin' in proposal)) throw split.createRootError('open or close sessions');
-  split.assertReady(getSession(proposal));
-  if (proposal.kind === 'command') split.assertNotFrozen();
+  const { ownership } = node.replica.features;
+  if (!('origin' in proposal)) ownership.assertRoot('open or close sessions');
+  ownership.assertReady(getSession(proposal));
+  if (proposal.kind === 'command') ownership.assertNotFrozen();
 }
 
 function checkSession({ context, node, proposal }: CommandRequest): void {

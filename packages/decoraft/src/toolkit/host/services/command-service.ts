@@ -10,7 +10,7 @@ import {
 import {
   type Call,
   checkRequestBytes,
-  decodeProposal,
+  decodeClientProposal,
   decodeResponse,
   encodeProposal,
   encodeResponse,
@@ -124,7 +124,7 @@ export class CommandService implements Duty {
     const { whenSwitched } = this.#options.upgrades;
     if (whenSwitched) return whenSwitched.then(() => this.proposeHere(payload, call));
     checkRequestBytes(payload.length, this.#options.maxMessageBytes);
-    const request = { node, context: call, proposal: decodeProposal(payload), payload };
+    const request = { node, context: call, proposal: decodeClientProposal(payload), payload };
     const foreign = findForeignSessionError(node.cluster, call);
     if (foreign) {
       // Unlike an error, a response names this cluster.

@@ -1,12 +1,11 @@
 /** The requests and reports about nodes whose state differs from the acknowledged one: see `verification/`. */
-import { createRefusal, NO_BYTES } from '../../base/index.js';
-import { type AcceptRequest, formatAcceptCommand, GROUP_METHOD } from '../../protocol/index.js';
+import { createRefusal } from '../../base/index.js';
+import { formatAcceptCommand, GROUP_METHOD } from '../../protocol/index.js';
 import { type CallContext, decodeValue, encodeValue, type Method } from '../../rpc/index.js';
 import type { Duty } from '../duties/duty.js';
 import { getLeaderNode, getStartedNode, type GroupHost } from '../node/group-host.js';
 import type { ComparisonRequest } from '../snapshots/divergence.js';
 import type { StateRequest } from '../verification/state-fetcher.js';
-import { acceptState } from './accept-state.js';
 import { checkSender } from './peer-service.js';
 
 export function listDivergenceMethods(host: GroupHost): readonly Method[] {
@@ -46,15 +45,9 @@ export function listDivergenceMethods(host: GroupHost): readonly Method[] {
     return encodeValue(await node.checker.compare(recipient, member.id));
   }
 
-  async function accept(payload: Uint8Array, { caller }: CallContext): Promise<Uint8Array> {
-    await acceptState(host, decodeValue(payload) as AcceptRequest, caller?.principal.id);
-    return NO_BYTES;
-  }
-
   return [
     { kind: 'unary', name: GROUP_METHOD.offerState, handle: offer },
     { kind: 'unary', name: GROUP_METHOD.compareStates, handle: compare },
-    { kind: 'unary', name: GROUP_METHOD.acceptState, handle: accept },
   ];
 }
 

@@ -118,7 +118,7 @@ export class EventService {
     const foreign = findForeignSessionError(node.cluster, call);
     if (foreign) throw foreign;
     if (!node.replica.sessions.get(session)) await node.reads.linearize('round', call);
-    node.replica.split.assertReady(session);
+    node.replica.features.ownership.assertReady(session);
     assertOwnSession(node.replica, session, call);
     getSession(node, session);
   }

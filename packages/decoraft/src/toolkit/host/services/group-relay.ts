@@ -54,8 +54,8 @@ export class GroupRelay {
   constructor(options: GroupRelayOptions) {
     this.#options = options;
     this.#forwarder = new LeaderForwarder(options.service, options.ports.channels, { [RELAYED]: '1' });
-    const { configure, endSessions, events, info, joinCheck, join, keepAlive, live, promote } = GROUP_METHOD;
-    const { propose, query, relayEvents, relayKeepAlive, remove, children, transfer, watch } = GROUP_METHOD;
+    const { children, events, info, join, joinCheck, keepAlive, live, propose, query } = GROUP_METHOD;
+    const { relayEvents, relayKeepAlive, watch } = GROUP_METHOD;
     const unary = (name: string, sentAs = name): Method => ({
       kind: 'unary',
       name,
@@ -73,30 +73,7 @@ export class GroupRelay {
       { kind: 'unary', name: watch, handle: (payload, call) => this.#watch(payload, call) },
       unary(keepAlive, relayKeepAlive),
       stream(events, relayEvents),
-      ...[
-        relayKeepAlive,
-        info,
-        children,
-        join,
-        joinCheck,
-        promote,
-        remove,
-        transfer,
-        configure,
-        endSessions,
-        GROUP_METHOD.removeMachine,
-        GROUP_METHOD.rollBack,
-        GROUP_METHOD.findStrandedCalls,
-        GROUP_METHOD.repair,
-        GROUP_METHOD.erase,
-        GROUP_METHOD.holdCommands,
-        GROUP_METHOD.pause,
-        GROUP_METHOD.listMessages,
-        GROUP_METHOD.findRange,
-        GROUP_METHOD.resolveMessages,
-        GROUP_METHOD.decideCall,
-        GROUP_METHOD.acceptState,
-      ].map((name) => unary(name)),
+      ...[relayKeepAlive, info, children, join, joinCheck].map((name) => unary(name)),
       ...[relayEvents, ...options.streams].map((name) => stream(name)),
     ];
     this.methods = methods.map(addAccess);

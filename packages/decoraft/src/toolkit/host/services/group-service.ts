@@ -1,4 +1,4 @@
-import { ByteWriter, isTrusted, isVisitor, type Principal } from '../../base/index.js';
+import { isTrusted, isVisitor, type Principal } from '../../base/index.js';
 import {
   countCommands,
   countQueries,
@@ -33,15 +33,11 @@ import { createDecisionDuty, listFaultMethods } from './fault-service.js';
 import { groupWaits } from './group-waits.js';
 import { LeaderForwarder } from './leader-forwarder.js';
 import { LiveQueryService } from './live-queries.js';
-import { createMachineRemovalMethod } from './machine-removal-service.js';
 import { maskResponse } from './masked-replies.js';
-import { listMessageMethods } from './message-service.js';
-import { createPauseMethod } from './pause-service.js';
-import { decodeText, PeerService } from './peer-service.js';
+import { PeerService } from './peer-service.js';
 import { QueryService, type ReadCounts } from './query-service.js';
 import { RaftMessageService } from './raft-message-service.js';
 import { addReadDetour } from './read-detour.js';
-import { RepairService } from './repair-service.js';
 import { SessionSequencer } from './session-sequencer.js';
 import { SplitService } from './split-service.js';
 import { ViewerBalance } from './viewer-balance.js';
@@ -66,20 +62,22 @@ export class GroupService implements Service {
   readonly messages: RaftMessageService;
   readonly disk: DiskStatus;
   readonly switchWait: SwitchWait;
+  readonly sessions: SessionKeeper;
+  readonly upgrades: MachineUpgradeCoordinator;
+  readonly rollbacks: Rollbacks;
   readonly #host: GroupHost;
   readonly #duties: Duties;
   readonly #queries: QueryService;
-  readonly #upgrades: MachineUpgradeCoordinator;
   readonly #space: SpaceQuota;
 
   constructor(options: GroupServiceOptions) {
     const { duties, host, service, settings } = options;
     const { ports } = host;
     const quotas = new SessionQuotas(options.getAccount);
-    const sessions = new SessionKeeper({ ...options, quotas });
+    const sessions = (this.sessions = new SessionKeeper({ ...options, quotas }));
     const disk = (this.disk = new DiskStatus());
     const forwarder = new LeaderForwarder(service, ports.channels);
-    const upgrades = (this.#upgrades = new MachineUpgradeCoordinator({ service, settings, ports }));
+    const upgrades = (this.upgrades = new MachineUpgradeCoordinator({ service, settings, ports }));
     const space = (this.#space = new SpaceQuota({ ...options, ports }));
     const admission = createAdmissionControllers(settings, ports.clock);
     const { proposals, reads } = admission;
@@ -89,7 +87,6 @@ export class GroupService implements Service {
     this.messages = new RaftMessageService(host);
     this.#queries = new QueryService(host, settings, upgrades);
     const sequencer = new SessionSequencer();
-    const repairs = new RepairService(host);
     const checks = listCommandChecks({
       group: host.group,
       clock: ports.clock,
@@ -98,13 +95,13 @@ export class GroupService implements Service {
       quotas,
       sessions,
       sequencer,
-      repairs,
+      duties,
     });
     const commands = new CommandService({ ...options, forwarder, upgrades, checks });
     const balance = new ViewerBalance(host, service, this.#queries);
     const live = new LiveQueryService(host, this.#queries, admission, balance);
     const removal = new RemovalCheck(host, service);
-    const rollbacks = new Rollbacks(host, service);
+    const rollbacks = (this.rollbacks = new Rollbacks(host, service));
     duties.add(
       { leadershipChanged: () => sequencer.forgetAll() },
       commands,
@@ -122,7 +119,6 @@ export class GroupService implements Service {
       { waits: (node) => groupWaits({ node, channels: ports.channels, admission }) },
       this.switchWait,
       upgrades,
-      rollbacks,
       forwarder,
       locateMembers,
       removal,
@@ -187,26 +183,16 @@ export class GroupService implements Service {
       },
       {
         kind: 'unary',
-        name: GROUP_METHOD.endSessions,
-        handle: async (payload) =>
-          new ByteWriter(4).u32(await sessions.endSessions(decodeText(payload))).finish(),
-      },
-      {
-        kind: 'unary',
         name: GROUP_METHOD.info,
         handle: (_payload, { caller }) =>
           encodeValue(
             isVisitor(caller?.principal.id) ? this.#getPublicInfo() : this.#info(caller?.principal),
           ),
       },
-      ...repairs.methods,
       ...live.methods,
       balance.method,
       ...rollbacks.methods,
-      createPauseMethod(host, upgrades),
-      createMachineRemovalMethod(host),
       ...new SplitService(host, this.#queries, admission).methods,
-      ...listMessageMethods(host),
       ...new PeerService(host).methods,
     ]);
   }
@@ -221,7 +207,7 @@ export class GroupService implements Service {
   }
 
   get pendingUpgrades(): readonly PendingUpgrade[] {
-    return this.#upgrades.waiting;
+    return this.upgrades.waiting;
   }
 
   /** The part that a client needs to find nodes, and to notice a restore. */
@@ -274,9 +260,8 @@ export class GroupService implements Service {
       deadLetters: node.replica.messages.state.deadLetters.size,
       hasFailedEntities: node.replica.entities.describeFailed().length > 0,
       counters: node.replica.counters.problems,
-      pausedMachines: node.replica.pauses.names,
-      workflowsWithPausedRuns: node.isLeader ? node.replica.workflows.listWithPausedRuns() : [],
-      hasPendingUpgrades: this.#upgrades.isWaiting(node),
+      notices: this.#duties.listNotices(node),
+      hasPendingUpgrades: this.upgrades.isWaiting(node),
       splitObstacle: node.replica.upgrades.findSplitObstacle(),
       waiting: this.#host.ports.waits.list(),
       ...this.#duties.describe(node),

@@ -1,7 +1,6 @@
-import { ByteReader, DecoraftError, NO_BYTES } from '../../base/index.js';
+import { DecoraftError, NO_BYTES } from '../../base/index.js';
 import {
   decodeMember,
-  decodeProposal,
   encodeMembershipSnapshot,
   encodeProposal,
   getNodeName,
@@ -23,8 +22,7 @@ import {
 } from '../snapshots/snapshot-messages.js';
 
 /**
- * RPC methods for requests between servers, in addition to Raft's messages: to bootstrap, join, remove
- * members, transfer leadership, change limits, copy snapshots and compare states.
+ * RPC methods for requests between servers, in addition to Raft's messages: to bootstrap, join, copy snapshots and compare states.
  */
 export class PeerService {
   readonly methods: readonly Method[];
@@ -40,10 +38,6 @@ export class PeerService {
       },
       { kind: 'unary', name: GROUP_METHOD.joinCheck, handle: () => this.#listMachines() },
       { kind: 'unary', name: GROUP_METHOD.join, handle: (payload) => this.#join(payload) },
-      { kind: 'unary', name: GROUP_METHOD.promote, handle: (payload) => this.#promote(payload) },
-      { kind: 'unary', name: GROUP_METHOD.remove, handle: (payload) => this.#remove(payload) },
-      { kind: 'unary', name: GROUP_METHOD.transfer, handle: (payload) => this.#transfer(payload) },
-      { kind: 'unary', name: GROUP_METHOD.configure, handle: (payload) => this.#configure(payload) },
       {
         kind: 'unary',
         name: GROUP_METHOD.installSnapshot,
@@ -91,34 +85,6 @@ export class PeerService {
     const { all, clusterId } = node.members;
     const snapshot: MembershipSnapshot = { clusterId, members: all, retired: [] };
     return encodeMembershipSnapshot(snapshot);
-  }
-
-  async #promote(payload: Uint8Array): Promise<Uint8Array> {
-    await getLeaderNode(this.#host).membership.promote(decodeText(payload));
-    return NO_BYTES;
-  }
-
-  async #remove(payload: Uint8Array): Promise<Uint8Array> {
-    await getLeaderNode(this.#host).membership.remove(decodeText(payload));
-    return NO_BYTES;
-  }
-
-  async #transfer(payload: Uint8Array): Promise<Uint8Array> {
-    const to = decodeText(payload);
-    await getLeaderNode(this.#host).leadership.transfer(to === '' ? undefined : to);
-    return NO_BYTES;
-  }
-
-  async #configure(payload: Uint8Array): Promise<Uint8Array> {
-    const node = getLeaderNode(this.#host);
-    const proposal = decodeProposal(payload);
-    if (proposal.kind !== 'configure' && proposal.kind !== 'hold-upgrades') {
-      throw new DecoraftError('InvalidArgument', `expected a configure proposal, got ${proposal.kind}`);
-    }
-    const { split } = node.replica;
-    if (split.isChild) throw split.createRootError('have its own limits, or hold upgrades');
-    await node.proposer.proposeOwn(proposal);
-    return NO_BYTES;
   }
 
   async #install(payload: Uint8Array, call: CallContext): Promise<Uint8Array> {
@@ -183,11 +149,4 @@ export function checkSender(
       data: { isRetired: true },
     });
   if (node.members.isOtherDisk(id, disk)) throw createDiskMismatchError(id);
-}
-
-export function decodeText(payload: Uint8Array): string {
-  const reader = new ByteReader(payload);
-  const text = reader.text();
-  reader.end();
-  return text;
 }

@@ -167,12 +167,12 @@ export class QueryService {
     assertSameCluster(node, request);
     node.verification.assertUsable();
     // Until its first snapshot, a new replica of a part looks like a whole group without entities.
-    if (!node.replica.split.isChild && isChildGroup(this.#host.group))
+    if (!node.replica.features.ownership.isChild && isChildGroup(this.#host.group))
       throw createRefusal(
         'Unavailable',
         `this node has not received the group ${this.#host.group} yet; retry`,
       );
-    node.replica.split.assertReady();
+    node.replica.features.ownership.assertReady();
     switch (request.consistency) {
       case 'local':
         return undefined;

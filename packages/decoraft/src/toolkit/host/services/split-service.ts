@@ -1,11 +1,11 @@
-import { ByteReader, createRefusal, DecoraftError } from '../../base/index.js';
-import { decodeProposal, GROUP_METHOD, readFreshness, type SplitInfo } from '../../protocol/index.js';
+import { ByteReader } from '../../base/index.js';
+import { GROUP_METHOD, readFreshness, type SplitInfo } from '../../protocol/index.js';
 import { type CallContext, encodeValue, type Method } from '../../rpc/index.js';
-import { getLeaderNode, getStartedNode, type GroupHost } from '../node/group-host.js';
+import { getStartedNode, type GroupHost } from '../node/group-host.js';
 import type { AdmissionControllers } from './admission-controller.js';
 import type { QueryService } from './query-service.js';
 
-/** Tells clients the children of a split group, and takes the deliveries of its neighbours to the log. */
+/** Tells clients the children of a split group, and the progress of its messages. */
 export class SplitService {
   readonly methods: readonly Method[] = [
     {
@@ -14,7 +14,6 @@ export class SplitService {
       handle: (payload, call) =>
         this.#reads.run({ call, payload, count: 1 }, () => this.#describe(payload, call)),
     },
-    { kind: 'unary', name: GROUP_METHOD.deliver, handle: (payload) => this.#deliver(payload) },
   ];
   readonly #host: GroupHost;
   readonly #queries: QueryService;
@@ -30,29 +29,9 @@ export class SplitService {
     const node = getStartedNode(this.#host);
     await this.#queries.waitUntilFresh(node, { ...readFreshness(new ByteReader(payload)), calls: [] }, call);
     await node.snapshots.whenRestored();
-    const { appliedIndex: index, messages, split } = node.replica;
-    const { children, settingsIndex } = split.state;
-    const partitioned = split.listPartitioned();
-    const queues = [messages.progress, split.messageProgress];
-    return encodeValue({
-      cluster: node.cluster,
-      index,
-      children,
-      settingsIndex,
-      partitioned,
-      queues,
-      links: split.linkProgress,
-    } satisfies SplitInfo);
-  }
-
-  async #deliver(payload: Uint8Array): Promise<Uint8Array> {
-    const node = getLeaderNode(this.#host);
-    if (decodeProposal(payload).kind !== 'deliver')
-      throw new DecoraftError('InvalidArgument', 'deliver only takes proposals of that kind');
-    if (node.replica.machines.activations.semanticsVersion === undefined)
-      throw createRefusal('Unavailable', 'the group has not agreed on its machines yet; retry');
-    const { outcome } = await node.proposer.proposeStamped(payload);
-    if (outcome.kind === 'value') return outcome.value;
-    throw new DecoraftError(outcome.code, outcome.message);
+    const { appliedIndex: index, features, messages } = node.replica;
+    const info = features.ownership.describe();
+    const queues = [messages.progress, ...info.queues];
+    return encodeValue({ ...info, cluster: node.cluster, index, queues } satisfies SplitInfo);
   }
 }

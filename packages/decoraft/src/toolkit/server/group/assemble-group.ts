@@ -1,5 +1,6 @@
 import {
   afterEventLoopTurn,
+  compareText,
   createChildLogger,
   emitSafely,
   type EventEmitter,
@@ -10,7 +11,6 @@ import {
   secureRandom,
   systemClock,
 } from '../../base/index.js';
-import { CommandHistory } from '../../console/index.js';
 import {
   addAccess,
   assertCanReplay,
@@ -31,6 +31,7 @@ import {
 } from '../../host/index.js';
 import { localProject } from '../../project/index.js';
 import {
+  ADMIN_SERVICE,
   checkGroupLimits,
   checkMaxMessageBytes,
   CONFIGURATION_NAME,
@@ -45,17 +46,15 @@ import { decodeValue, encodeValue, type Method, serviceId } from '../../rpc/inde
 import { openProcessSandbox } from '../../sandbox/index.js';
 import { Configuration, Master } from '../../service/standard/index.js';
 import { Replica, shareStack } from '../../state-machine/index.js';
-import { BackupService } from '../backup/backup.js';
-import { GroupBackup } from '../backup/continuous-backup.js';
 import { HistoryExpiry } from '../history/history-expiry.js';
-import { QueryRouter } from '../workflows/query-router.js';
-import { ServiceCallDuty } from '../workflows/service-call-duty.js';
+import type { LogCopy } from './feature.js';
 import { GroupLifecycle, type LifecycleSteps } from './group-lifecycle.js';
 import { GroupStatus } from './group-status.js';
 import type { RaftServiceOptions } from './options.js';
 import { openCache } from './server-cache.js';
 import { processHeap, processMemory } from './process-heap.js';
-import { createErasureMethod } from '../erasure/erasure-service.js';
+import { AdminService } from './generated/operations.js';
+import { ServerGroups } from './operator-service.js';
 import type { RaftEvents } from './raft-events.js';
 import { GroupPeerLinks } from './server-links.js';
 
@@ -78,7 +77,6 @@ export interface AssembledGroup {
   readonly lifecycle: GroupLifecycle;
   readonly status: GroupStatus;
   readonly duties: Duties;
-  readonly queryRouter: QueryRouter;
   /** Listeners for events in this process. */
   readonly observers: LocalEventObservers;
   /** Encodes the whole state at once. */
@@ -88,7 +86,6 @@ export interface AssembledGroup {
 /** A replica exists before its log is open, so that machines can register. The start completes it. */
 interface LocalState {
   readonly replica: Replica;
-  readonly history: CommandHistory;
   group: GroupState;
 }
 
@@ -108,9 +105,8 @@ export function assembleGroup(options: GroupOptions): AssembledGroup {
   const { channels: links, clock, logger, soon } = ports;
   const { openSandbox = clock === systemClock ? openProcessSandbox : openUntimedSandbox } = options;
   const meters = new GroupMeters(clock, logger);
-  const serviceCalls = new ServiceCallDuty(server, ports, (query) => queryRouter.run(query));
-  const state = createState(options, ports, meters, serviceCalls);
-  const { history, replica } = state;
+  const state = createState(options, ports, meters);
+  const { replica } = state;
   const duties = new Duties();
   const common = { duties, meters, ports, service, settings };
 
@@ -156,14 +152,13 @@ export function assembleGroup(options: GroupOptions): AssembledGroup {
         },
         isDiskFull: (): boolean => rpc.disk.isFull,
         defersWork: (): boolean => rpc.switchWait.defersWork(lifecycle.node!),
-        limitCompaction: backup?.limitCompaction.bind(backup),
+        limitCompaction: logCopy?.limitCompaction.bind(logCopy),
       });
     },
     closeState: () => replica.close(),
     assertRunnable: (definition) => replica.upgrades.assertRunnable(definition),
   };
   const lifecycle = new GroupLifecycle({ ...options, ...common, links, steps });
-  const queryRouter: QueryRouter = new QueryRouter(lifecycle, server);
   const volume = getVolume(options);
   const diskSpace = new DiskSpace(volume, () => lifecycle.log?.measureSpace?.(), ports);
   const runningGroups = runningGroupsByServer.get(server) ?? new Set();
@@ -183,37 +178,44 @@ export function assembleGroup(options: GroupOptions): AssembledGroup {
   const isLeader = (): boolean => lifecycle.node?.isLeader ?? false;
   const observers = new LocalEventObservers({ soon, logger, decode: decodeValue, isLeader });
   replica.subscriptions.localListener = observers;
-  duties.add(createClockDuty(options), serviceCalls, { stopped: () => observers.close() });
-  const backup = options.backup && new GroupBackup(lifecycle, { server, clock, meters }, options.backup);
-  if (backup) duties.add(backup);
-  const expiry = new HistoryExpiry({ group: lifecycle, maxHistoryMs: settings.maxHistoryMs, backup });
+  duties.add(createClockDuty(options), { stopped: () => observers.close() });
+  const expiry = new HistoryExpiry({
+    group: lifecycle,
+    maxHistoryMs: settings.maxHistoryMs,
+    findCopy: () => logCopy,
+  });
   duties.add(expiry, diskSpace);
   const status = new GroupStatus({
-    backup,
     expiry,
     volume,
-    history,
     lifecycle,
     meters,
     replica,
     service: rpc,
+    duties,
+    server,
+    settings,
   });
+  const features = (options.features ?? []).toSorted((left, right) => compareText(left.name, right.name));
+  for (const { attach } of new Set(features)) {
+    const part = attach?.(status);
+    if (part) status.addPart(part);
+  }
+  const logCopy: LogCopy | undefined = status.parts.find((part) => part.logCopy)?.logCopy;
 
   // From now on, callers receive the reason why the node is not ready instead of an unknown service.
   const { wrap = (method: Method) => method } = options.placed ?? {};
-  const erasure = createErasureMethod({
-    host: lifecycle,
-    maxHistoryMs: settings.maxHistoryMs,
-    backup,
-    isDeclared: (name) => status.isDeclared(name),
-  });
-  const methods = [...rpc.methods, queryRouter.method, erasure, ...new BackupService(status).methods]
+  const methods = [...rpc.methods, ...status.parts.flatMap((part) => part.methods ?? [])]
     .map(addAccess)
     .map(wrap);
   server.register(groupServiceName(group), { methods, ignoresContext: true });
+  const groups = ServerGroups.of(server);
+  const services = features.flatMap((feature) => Object.entries(feature.services ?? {}));
+  groups.add(status, Object.fromEntries([[ADMIN_SERVICE, AdminService], ...services]));
+  duties.add({ close: async () => groups.delete(status) });
   // `IS_LEADER` in the handlers of other services refers to the default group.
   if (group === DEFAULT_GROUP) server.wrapHandlers((handle) => IS_LEADER.run(isLeader(), handle));
-  return { lifecycle, status, duties, queryRouter, observers, getStateHash: () => state.group.stateHash };
+  return { lifecycle, status, duties, observers, getStateHash: () => state.group.stateHash };
 }
 
 /**
@@ -244,12 +246,10 @@ function createPorts(options: GroupOptions, service: number): HostPorts & { chan
 }
 
 function createState(
-  { server, settings }: GroupOptions,
+  { features = [], server, settings }: GroupOptions,
   { logger }: HostPorts,
   meters: GroupMeters,
-  serviceCalls: ServiceCallDuty,
 ): LocalState {
-  const history = new CommandHistory();
   const isDevelopment = process.env['NODE_ENV'] !== 'production';
   const replica: Replica = new Replica(
     { encode: encodeValue, decode: decodeValue },
@@ -257,16 +257,9 @@ function createState(
       getExternalHashes: () => state.group.getExternalHashes(),
       cache: openCache(server, resolveSettings(settings)),
       project: localProject,
-      beforeChange: serviceCalls.noteChange,
+      features: features.flatMap((feature) => feature.state ?? []),
       onLargeMachine: (machine, bytes) => logger.log('warn', LARGE_MACHINE, { machine, bytes }),
       onLargeEntity: (entity) => logger.log('warn', LARGE_ENTITY, { ...entity }),
-      onCommand: (call, position, outcome) =>
-        history.add(
-          replica.machines.activations.of(call.machine) ?? replica.operator.findTable(call),
-          call,
-          position,
-          outcome,
-        ),
       onBug(bug) {
         meters.addBug(bug);
         if (isDevelopment) shareStack(bug);
@@ -274,15 +267,16 @@ function createState(
       ...(isDevelopment && { onCounter: (message: string) => logger.log('error', message) }),
     },
   );
-  // A command does not say whose data it has.
-  replica.erasures.onApplied = () => history.clear();
-  const state: LocalState = { replica, history, group: new GroupState(new MemberDirectory(), replica) };
+  const state: LocalState = { replica, group: new GroupState(new MemberDirectory(), replica) };
   const { dispatcher, machines } = replica;
   dispatcher.findObserver = (kind, machine, method) => meters.getMethod(kind, machine.name, method);
   // Clients query a group's machines and configuration through these two.
   const members = () => listMembers(state.group.members, state.group.configuration);
   machines.registerBuiltIn(MASTER_NAME, new Master(() => machines.registered()));
-  machines.registerBuiltIn(CONFIGURATION_NAME, new Configuration({ replica, members }));
+  machines.registerBuiltIn(
+    CONFIGURATION_NAME,
+    new Configuration({ replica, named: replica.features.named, members }),
+  );
   return state;
 }
 

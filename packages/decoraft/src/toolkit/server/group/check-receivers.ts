@@ -1,5 +1,5 @@
 import { getDefinition, getOriginal, getFormerNames } from '../../state-machine/index.js';
-import type { ServedGroup } from './node-groups.js';
+import type { ServedGroup } from './feature.js';
 
 /**
  * Returns a warning for each name that a machine passes to `ref`, but that its group does not register. It is not an

@@ -1,5 +1,5 @@
 import { DecoraftError, isTrusted } from '../../base/index.js';
-import { listLinks, operationId, SUBSCRIPTIONS_NAME, UNKNOWN_LINK } from '../../protocol/index.js';
+import { listLinks, operationId, UNKNOWN_LINK } from '../../protocol/index.js';
 import { type AccessRules, resolveRoles, type RpcServer } from '../../rpc/server/index.js';
 import {
   assertAccessDeclared,
@@ -9,8 +9,7 @@ import {
   getRoles,
   type StateMachine,
 } from '../../state-machine/index.js';
-import { SubscriptionsMachine } from '../../state-machine/features/named/index.js';
-import type { ServedGroup } from './node-groups.js';
+import type { ServedGroup } from './feature.js';
 
 /** Returns the roles of a method, including those from the options of the node. */
 function findRoles(
@@ -92,10 +91,9 @@ export function* checkSharedMachines(rules: AccessRules, groups: Iterable<Served
 export function* checkRoles(
   keys: readonly string[],
   server: RpcServer,
-  groups: Iterable<ServedGroup>,
+  owners: readonly Pick<ServedGroup, 'machines'>[],
 ): Iterable<string> {
-  const machines = new Map([...groups].flatMap((group) => [...group.machines]));
-  machines.set(SUBSCRIPTIONS_NAME, new SubscriptionsMachine());
+  const machines = new Map(owners.flatMap((owner) => [...owner.machines]));
   const services = new Map(server.services().map(({ methods, name }) => [name, methods]));
   const listMethods = (target: string): readonly string[] | undefined => {
     const machine = machines.get(target);

@@ -1,10 +1,12 @@
 import type { DecoraftError } from '../../base/index.js';
-import type { CommandHistory } from '../../console/index.js';
+import type { ServiceTarget } from '../../client/index.js';
+import type { Duties } from '../../host/index.js';
 import {
   findAwaitedCall,
   type GroupMeters,
   type GroupService,
   type HostPorts,
+  type HostSettings,
   listMembers,
   type PendingUpgrade,
   type RaftNode,
@@ -12,103 +14,128 @@ import {
   type SpaceUsage,
   type Volume,
 } from '../../host/index.js';
-import type { BackupState, GroupMember, UndecidedCall } from '../../protocol/index.js';
+import type { GroupInfo, GroupMember, UndecidedCall } from '../../protocol/index.js';
+import type { RpcServer } from '../../rpc/server/index.js';
 import type { QuotaWarning, Replica } from '../../state-machine/index.js';
 import type { NodeLog } from '../../storage/index.js';
+import type { FeaturePart } from './feature.js';
 import type { GroupLifecycle, GroupPhase } from './group-lifecycle.js';
+import { LeaderClient } from './leader-client.js';
 
 /** The threshold of the shipped alert. */
 const RECENT_FAULT_MS = 900_000;
-
-interface BackupStatus {
-  readonly url: string;
-  readonly errorCount: number;
-  /** The longest time for which the backup keeps deleted data, while its store works. */
-  readonly maxAgeMs: number;
-  /** By how much its oldest entries exceed that time. Only known on the leader. */
-  readonly overdueMs: number;
-  /**
-   * The URLs of this group's histories in the store that this cluster does not continue. Only known on the
-   * leader.
-   */
-  readonly otherHistories: readonly string[];
-  /** Only current on the leader. */
-  readonly state: BackupState;
-  readState(): Promise<BackupState>;
-}
+const LEADER_TIMEOUT_MS = 30_000;
 
 interface GroupStatusSources extends Pick<
   GroupStatus,
-  'backup' | 'expiry' | 'history' | 'meters' | 'replica' | 'volume'
+  'expiry' | 'meters' | 'replica' | 'server' | 'settings' | 'volume'
 > {
   readonly lifecycle: GroupLifecycle;
   readonly service: GroupService;
+  readonly duties: Duties;
 }
 
-/** The current condition of one group on this node, for probes, metrics, the console and placement. */
+/** The current condition of one group on this node, and all that its features may use. */
 export class GroupStatus {
   /** The name of the group. */
   readonly group: string;
   readonly isPlaced: boolean;
+  readonly host: GroupLifecycle;
+  readonly server: RpcServer;
+  readonly settings: HostSettings;
+  readonly service: GroupService;
+  /** Lets this node call the services of operators. They reach the leader of this group, or that of `inGroup`. */
+  readonly leaders: ServiceTarget;
   readonly ports: HostPorts;
   readonly replica: Replica;
   readonly meters: GroupMeters;
-  readonly history: CommandHistory;
-  /** Set if the group has a continuous backup. */
-  readonly backup: BackupStatus | undefined;
   /** See `HistoryExpiry`. */
   readonly expiry: { readonly ageMs: number; readonly maxAgeMs: number };
   readonly volume: Volume;
-  /** Whether this build can run a placed group. Placement sets it for `main`. */
-  isDeclared: (group: string) => boolean = () => false;
-  readonly #lifecycle: GroupLifecycle;
-  readonly #service: GroupService;
+  readonly #duties: Duties;
+  readonly #parts: FeaturePart[] = [];
 
-  constructor({ backup, expiry, history, lifecycle, meters, replica, service, volume }: GroupStatusSources) {
+  constructor(sources: GroupStatusSources) {
+    const { duties, expiry, lifecycle, meters, replica, server, service, settings, volume } = sources;
     this.group = lifecycle.group;
     this.isPlaced = lifecycle.findHosts !== undefined;
     this.ports = lifecycle.ports;
     this.replica = replica;
     this.meters = meters;
-    this.history = history;
-    this.backup = backup;
     this.expiry = expiry;
     this.volume = volume;
-    this.#lifecycle = lifecycle;
-    this.#service = service;
+    this.host = lifecycle;
+    this.server = server;
+    this.settings = settings;
+    this.service = service;
+    this.#duties = duties;
+    const leader = new LeaderClient({ ...this.ports, service: lifecycle.service });
+    this.leaders = leader.createTarget(this.group, () => ({
+      addresses: [this.node?.leaderAddress ?? [], this.members.map(({ address }) => address)].flat(),
+      timeoutMs: LEADER_TIMEOUT_MS,
+    }));
+    duties.add({ close: async () => leader.close() });
+  }
+
+  /** The parts of the features, in the order of their names. */
+  get parts(): readonly FeaturePart[] {
+    return this.#parts;
+  }
+
+  /** The part stays until the group is closed. */
+  addPart(part: FeaturePart): void {
+    this.#parts.push(part);
+    this.#duties.add(part);
+  }
+
+  /** Returns `undefined` if the group lacks the feature of this class. */
+  findPart<Part extends FeaturePart>(type: abstract new (...args: never) => Part): Part | undefined {
+    return this.#parts.find((part): part is Part => part instanceof type);
+  }
+
+  /** See `Duty.describe`. */
+  describe(): Partial<GroupInfo> {
+    const node = this.servingNode;
+    return node ? this.#duties.describe(node) : {};
+  }
+
+  /** See `Duty.listNotices`. */
+  get notices(): readonly string[] {
+    const node = this.servingNode;
+    return node ? this.#duties.listNotices(node) : [];
   }
 
   get phase(): GroupPhase {
-    return this.#lifecycle.state.phase;
+    return this.host.state.phase;
   }
 
   /** The fatal error that has stopped the node. */
   get failure(): DecoraftError | undefined {
-    return this.#lifecycle.state.failure;
+    return this.host.state.failure;
   }
 
   /** Set when this node refuses all requests. */
   get outOfService(): DecoraftError | undefined {
-    return this.#lifecycle.outOfService;
+    return this.host.outOfService;
   }
 
   /** The advertised address; empty before the start. */
   get address(): string {
-    return this.#lifecycle.discovery.identity.address;
+    return this.host.discovery.identity.address;
   }
 
   /** Set once the node has started; stays set after it has stopped. */
   get node(): RaftNode | undefined {
-    return this.#lifecycle.node;
+    return this.host.node;
   }
 
   /** The node, unless it is out of service. */
   get servingNode(): RaftNode | undefined {
-    return this.#lifecycle.servingNode;
+    return this.host.servingNode;
   }
 
   get log(): NodeLog | undefined {
-    return this.#lifecycle.log;
+    return this.host.log;
   }
 
   get members(): readonly GroupMember[] {
@@ -147,18 +174,18 @@ export class GroupStatus {
   }
 
   get isDiskFull(): boolean {
-    return this.#service.disk.isFull;
+    return this.service.disk.isFull;
   }
 
   get spaceUsages(): readonly SpaceUsage[] {
-    return this.#service.spaceUsages;
+    return this.service.spaceUsages;
   }
 
   get pendingUpgrades(): readonly PendingUpgrade[] {
-    return this.#service.pendingUpgrades;
+    return this.service.pendingUpgrades;
   }
 
   get readCounts(): ReadCounts {
-    return this.#service.readCounts;
+    return this.service.readCounts;
   }
 }

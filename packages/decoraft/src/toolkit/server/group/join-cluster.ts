@@ -1,4 +1,4 @@
-import { ByteWriter, DecoraftError, getErrorMessage, NO_BYTES } from '../../base/index.js';
+import { DecoraftError, getErrorMessage, NO_BYTES } from '../../base/index.js';
 import {
   type BootstrapQuery,
   decodeBootstrapResponse,
@@ -10,13 +10,11 @@ import {
   decodeMembershipSnapshot,
   decodeProposal,
   encodeMember,
-  encodeProposal,
   getGeneration,
   getNodeName,
   GROUP_METHOD,
   type MachineDefinition,
   type MemberAddress,
-  type Proposal,
 } from '../../protocol/index.js';
 import { type LogReader, nodeId } from '../../raft/index.js';
 import type { NodeLog } from '../../storage/index.js';
@@ -55,7 +53,7 @@ const DEFAULT_TIMEOUT_MS = 30_000;
 /** Timeout of a bootstrap query. A leader may have to commit an entry before it responds. */
 const BOOTSTRAP_TIMEOUT_MS = 500;
 
-/** Sends a node's requests to create, join and leave a cluster, and to change it. */
+/** Sends a node's requests to create and join a cluster. */
 export class ClusterJoiner {
   readonly #options: ClusterJoinerOptions;
   readonly #calls: LeaderClient;
@@ -96,25 +94,6 @@ export class ClusterJoiner {
     return createStartupContext(members);
   }
 
-  async remove(id: string, addresses: readonly string[]): Promise<void> {
-    await this.#calls.call(GROUP_METHOD.remove, encodeText(id), {
-      addresses,
-      timeoutMs: DEFAULT_TIMEOUT_MS,
-    });
-  }
-
-  async transfer(to: string | undefined, addresses: readonly string[]): Promise<void> {
-    await this.#calls.call(GROUP_METHOD.transfer, encodeText(to ?? ''), {
-      addresses,
-      timeoutMs: DEFAULT_TIMEOUT_MS,
-    });
-  }
-
-  async configure(change: Proposal, addresses: readonly string[]): Promise<void> {
-    const proposal = encodeProposal(change);
-    await this.#calls.call(GROUP_METHOD.configure, proposal, { addresses, timeoutMs: DEFAULT_TIMEOUT_MS });
-  }
-
   /**
    * Asks all other nodes whether this node may start with its empty disk. @returns The responses that arrived
    * in time.
@@ -151,10 +130,6 @@ export class ClusterJoiner {
       return undefined;
     }
   }
-}
-
-function encodeText(text: string): Uint8Array {
-  return new ByteWriter().text(text).finish();
 }
 
 /** Information about the cluster when a node starts. */

@@ -1,9 +1,12 @@
 import { DecoraftError, retry } from '../../base/index.js';
-import { callPeer, type Channels, type HostPorts } from '../../host/index.js';
-import { GROUP_METHOD } from '../../protocol/index.js';
+import type { CallOptions, ServiceTarget } from '../../client/index.js';
+import { callPeer, type Channels, type HostPorts, type PeerCall } from '../../host/index.js';
+import { GROUP_METHOD, inGroup } from '../../protocol/index.js';
+import { decodeValue, encodeValue, serviceId } from '../../rpc/index.js';
 
 export interface LeaderClientOptions extends Pick<HostPorts, 'clock' | 'waits'> {
   readonly channels: Pick<Channels, 'channel'>;
+  /** The group's own service. */
   readonly service: number;
   /** Set for calls from one group to another: see `PeerCall.isForwarded`. Lost nodes are skipped. */
   readonly forwarding?: { readonly isLost: (address: string) => boolean };
@@ -13,6 +16,10 @@ export interface LeaderCallOptions {
   /** Addresses to try first. Any server may name the leader in its error. */
   readonly addresses: readonly string[];
   readonly timeoutMs: number;
+  /** 2 s by default. */
+  readonly attemptTimeoutMs?: number;
+  /** Set to call another service than the group's own. */
+  readonly other?: Pick<PeerCall, 'metadata' | 'service'>;
 }
 
 /** Timeout of one attempt, and the delay before the next address. */
@@ -45,7 +52,7 @@ export class LeaderClient {
   async call(
     method: string,
     payload: Uint8Array,
-    { addresses, timeoutMs }: LeaderCallOptions,
+    { addresses, attemptTimeoutMs = ATTEMPT_TIMEOUT_MS, other, timeoutMs }: LeaderCallOptions,
   ): Promise<Uint8Array> {
     if (addresses.length === 0)
       throw new DecoraftError('InvalidArgument', 'cannot call the leader: the list of addresses is empty');
@@ -56,20 +63,28 @@ export class LeaderClient {
     let hint: string | undefined;
     let reason: DecoraftError | undefined;
     const attempt = async (): Promise<Uint8Array> => {
-      const reachable = addresses.filter((other) => !forwarding?.isLost(other));
+      const reachable = addresses.filter((each) => !forwarding?.isLost(each));
       const candidates = reachable.length > 0 ? reachable : addresses;
       if (this.#lastLeader !== undefined && forwarding?.isLost(this.#lastLeader))
         this.#lastLeader = undefined;
       const address = hint ?? this.#lastLeader ?? candidates[turn++ % candidates.length]!;
       this.#lastLeader = undefined;
       const leftMs = Math.max(1, deadlineMs - clock.monotonicMs());
-      const response = await this.callOne(address, method, payload, Math.min(ATTEMPT_TIMEOUT_MS, leftMs));
+      const response = await this.callOne(
+        address,
+        method,
+        payload,
+        Math.min(attemptTimeoutMs, leftMs),
+        other,
+      );
       this.#lastLeader = address;
       return response;
     };
     const getDelayMs = (thrown: unknown): number => {
       reason = DecoraftError.from(thrown);
-      if (!isRetryable(reason)) throw reason;
+      // A closing server has already unregistered the group's own service.
+      const isClosing = reason.code === 'Unimplemented' && !other;
+      if (!isClosing && !isRetryable(reason)) throw reason;
       hint = hint === undefined ? reason.leaderAddress : undefined;
       const delayMs = hint === undefined ? RETRY_DELAY_MS : 0;
       if (clock.monotonicMs() + delayMs < deadlineMs) return delayMs;
@@ -83,8 +98,27 @@ export class LeaderClient {
     );
   }
 
+  /**
+   * Returns a target for the generated clients of operators' services. Their calls are repeated like {@link call}.
+   *
+   * @param prepare Called before each call. The options of the call override `timeoutMs`, and `inGroup` the group.
+   */
+  createTarget(group: string, prepare: () => LeaderCallOptions | Promise<LeaderCallOptions>): ServiceTarget {
+    return toServiceTarget(async ({ method, payload, service }, { metadata, timeoutMs }) => {
+      const options = await prepare();
+      const other = { service, metadata: { ...inGroup(group).metadata, ...metadata } };
+      return this.call(method, payload, { ...options, timeoutMs: timeoutMs ?? options.timeoutMs, other });
+    });
+  }
+
   /** Calls one server once, whether it is the leader or not. Throws like `callPeer`. */
-  callOne(address: string, method: string, payload: Uint8Array, timeoutMs: number): Promise<Uint8Array> {
+  callOne(
+    address: string,
+    method: string,
+    payload: Uint8Array,
+    timeoutMs: number,
+    other?: LeaderCallOptions['other'],
+  ): Promise<Uint8Array> {
     const { forwarding, service } = this.#options;
     return callPeer(this.#options, {
       address,
@@ -94,13 +128,29 @@ export class LeaderClient {
       timeoutMs,
       isForwarded: forwarding !== undefined,
       signal: this.#closing.signal,
+      ...other,
     });
   }
 }
 
+/** Lets generated clients send their calls through a function. Their arguments travel as plain MessagePack. */
+export function toServiceTarget(
+  send: (call: Pick<PeerCall, 'method' | 'payload' | 'service'>, options: CallOptions) => Promise<Uint8Array>,
+): ServiceTarget {
+  return {
+    services: {
+      async call({ args, name: method, service }, options = {}) {
+        const id = typeof service === 'string' ? serviceId(service) : service.id;
+        return decodeValue(await send({ method, payload: encodeValue(args), service: id }, options));
+      },
+      stream({ name }) {
+        throw new DecoraftError('InvalidArgument', `${name} is a stream; call it through connect()`);
+      },
+    },
+  };
+}
+
 /** Whether a retry, possibly on another server, may succeed. */
-function isRetryable({ code, nextStep }: DecoraftError): boolean {
-  // A closing server has already unregistered the group's service.
-  if (code === 'Unimplemented') return true;
+function isRetryable({ nextStep }: DecoraftError): boolean {
   return nextStep === 'ask another node' || nextStep === 'try later' || nextStep === 'may have happened';
 }

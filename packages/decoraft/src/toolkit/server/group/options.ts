@@ -1,6 +1,7 @@
 import {
   type Clock,
   createSafeLogger,
+  DecoraftError,
   is,
   type Logger,
   type OpenSandbox,
@@ -12,7 +13,7 @@ import type { GroupLimits } from '../../protocol/index.js';
 import type { Dialer, Listener, Method } from '../../rpc/index.js';
 import type { RpcServer, Variables } from '../../rpc/server/index.js';
 import type { DurableStorageOptions, ReplicaStore, Storage } from '../../storage/index.js';
-import type { BackupOptions } from '../backup/continuous-backup.js';
+import type { Feature } from './feature.js';
 import type { ResolveHost } from './peers.js';
 
 /**
@@ -69,6 +70,11 @@ export interface RaftServiceOptions {
   readonly resolveHost?: ResolveHost | undefined;
   /** Name of the group; the same on all nodes. Required if the server hosts several. */
   readonly group?: string;
+  /**
+   * The features of the group, such as `workflows` of `decoraft/features/workflows`; none by default. Their order does
+   * not matter. All nodes must have the same: a node stops with `SchemaMismatch` if it lacks one that the group uses.
+   */
+  readonly features?: readonly Feature[];
   /** Timing and limits; must be the same on all nodes. */
   readonly settings?: Partial<HostSettings>;
   /**
@@ -82,11 +88,6 @@ export interface RaftServiceOptions {
    * leader.
    */
   readonly priority?: number;
-  /**
-   * The continuous backup; also on if `DECORAFT_BACKUP` is set. Groups of one server share their limits if
-   * they receive the same object, or none.
-   */
-  readonly backup?: BackupOptions | undefined;
   /** Connects to other nodes; uses WebSockets by default. */
   readonly transport?: Dialer;
   readonly clock?: Clock;
@@ -110,10 +111,10 @@ const RAFT_SERVICE = is.options<RaftServiceOptions>(
     advertise: is.text,
     resolveHost: is.callback,
     group: is.checkedLater,
+    features: is.listOf(is.object, 'a list of features'),
     settings: is.object,
     groupLimits: is.object,
     priority: is.integer(0, 255),
-    backup: is.object,
     transport: is.withMethod('dial'),
     clock: is.withMethod('after'),
     random: is.checkedLater,
@@ -125,9 +126,6 @@ const RAFT_SERVICE = is.options<RaftServiceOptions>(
   ['server', 'storage'],
 );
 
-/** One object for all groups, so that they share the limits of the backup. */
-const BACKUP_FROM_VARIABLES: BackupOptions = {};
-
 /**
  * Completes the options of a group from its server.
  *
@@ -136,6 +134,12 @@ const BACKUP_FROM_VARIABLES: BackupOptions = {};
 export function resolveGroupOptions(given: RaftServiceOptions): RaftServiceOptions & { logger: Logger } {
   parseOptions('RaftService', RAFT_SERVICE, given);
   const { logger, variables } = given.server.options;
-  const { backup = variables['DECORAFT_BACKUP']?.trim() ? BACKUP_FROM_VARIABLES : undefined } = given;
-  return { ...given, backup, logger: given.logger ? createSafeLogger(given.logger) : logger };
+  if (variables['DECORAFT_BACKUP']?.trim() && !given.features?.some(({ name }) => name === 'backup')) {
+    const remedy = 'add backup() of decoraft/features/backup to its features';
+    throw new DecoraftError(
+      'InvalidArgument',
+      `DECORAFT_BACKUP is set, but a RaftService would upload nothing; ${remedy}`,
+    );
+  }
+  return { ...given, logger: given.logger ? createSafeLogger(given.logger) : logger };
 }

@@ -1,14 +1,13 @@
 import { DecoraftError, type PendingWait, systemClock } from '../../base/index.js';
 import {
   createNotLeaderError,
-  type Duty,
   type NodeState,
   type Observed,
   type RaftNode,
   type ReadCounts,
 } from '../../host/index.js';
-import type { MembershipOptions } from '../../membership/server/index.js';
 import {
+  ADMIN_SERVICE,
   checkGroupLimitOptions,
   checkGroupLimits,
   checkGroupName,
@@ -19,11 +18,10 @@ import {
   type GroupLimits,
   type GroupMember,
   machineId,
-  type Proposal,
 } from '../../protocol/index.js';
-import { checkCompiledCode } from '../../project/index.js';
+import { assertNotReplaying, checkCompiledCode } from '../../project/index.js';
 import type { RaftStatus } from '../../raft/index.js';
-import { assertNotReplaying } from '../../replay/index.js';
+import type { Dialer } from '../../rpc/index.js';
 import {
   type EventName,
   type EventParameters,
@@ -33,9 +31,9 @@ import {
   type StateMachine,
 } from '../../state-machine/index.js';
 import type { NodeLog } from '../../storage/index.js';
-import type { Neighbours } from '../workflows/query-router.js';
 import { type AssembledGroup, assembleGroup } from './assemble-group.js';
 import { ClusterBootstrap } from './cluster-bootstrap.js';
+import { AdminServiceClient } from './generated/admin-service.client.js';
 import { type GroupLifecycle, isClosed } from './group-lifecycle.js';
 import type { GroupStatus } from './group-status.js';
 import {
@@ -81,11 +79,15 @@ export class RaftService extends RaftEventEmitter {
     this.#lifecycle = this.#assembled.lifecycle;
     this.groupStatus = this.#assembled.status;
     this.#joiner = new ClusterJoiner({ id, service: this.#lifecycle.service, ports: this.#lifecycle.ports });
-    this.#checks = options.placed ? undefined : new StartChecks(options.server, options.logger, () => [this]);
+    this.#checks = options.placed
+      ? undefined
+      : new StartChecks(options.server, options.logger, () => [this], options.features);
   }
 
   /** @internal The defaults of `Membership.attach`. */
-  get ports(): MembershipOptions {
+  get ports(): Pick<RaftServiceOptions, 'clock' | 'logger' | 'random'> & {
+    readonly transport?: Dialer | undefined;
+  } {
     const { clock, logger, random } = this.#lifecycle.ports;
     return { clock, logger, random, transport: this.#options.transport };
   }
@@ -225,16 +227,6 @@ export class RaftService extends RaftEventEmitter {
     );
   }
 
-  /** @internal Lets query steps reach the other parts of a split group. */
-  setNeighbours(neighbours: Neighbours): void {
-    this.#assembled.queryRouter.neighbours = neighbours;
-  }
-
-  /** @internal The duty stays until the group is closed. */
-  addDuty(duty: Duty): void {
-    this.#assembled.duties.add(duty);
-  }
-
   /**
    * Leaves the cluster permanently and closes the node. A leader first transfers leadership.
    * Only a node with an empty disk can use the id again.
@@ -251,8 +243,7 @@ export class RaftService extends RaftEventEmitter {
    * {@link leave}, and `NotFound` if there never was such a member.
    */
   async remove(id: string): Promise<void> {
-    this.#getRunningNode();
-    await this.#joiner.remove(id, this.#getLeaderCandidates());
+    await this.#admin.remove(id, { force: true });
   }
 
   /**
@@ -278,7 +269,7 @@ export class RaftService extends RaftEventEmitter {
   async transferLeadership(to?: string): Promise<void> {
     const node = this.#getRunningNode();
     if (node.isLeader) await node.leadership.transfer(to);
-    else await this.#joiner.transfer(to, this.#getLeaderCandidates());
+    else await this.#admin.transferLeadership(to, { force: true });
   }
 
   /**
@@ -334,7 +325,7 @@ export class RaftService extends RaftEventEmitter {
    */
   async configure(limits: GroupLimitOptions): Promise<void> {
     checkGroupLimitOptions(limits);
-    await this.#configure({ kind: 'configure', onlyFirst: false, limits: checkGroupLimits(limits) });
+    await this.#admin.configure(checkGroupLimits(limits));
   }
 
   /**
@@ -346,7 +337,7 @@ export class RaftService extends RaftEventEmitter {
    * @throws DecoraftError `Unavailable` if no leader responded within 30 s.
    */
   async holdUpgrades(): Promise<void> {
-    await this.#configure({ kind: 'hold-upgrades', isHeld: true });
+    await this.#admin.setUpgradesHeld(true);
   }
 
   /**
@@ -354,7 +345,7 @@ export class RaftService extends RaftEventEmitter {
    * to it within about 4 s, and the previous build can no longer start.
    */
   async releaseUpgrades(): Promise<void> {
-    await this.#configure({ kind: 'hold-upgrades', isHeld: false });
+    await this.#admin.setUpgradesHeld(false);
   }
 
   /** Whether upgrades are held, as applied by this node: see {@link holdUpgrades}. */
@@ -362,9 +353,10 @@ export class RaftService extends RaftEventEmitter {
     return this.replica.machines.activations.isHeld;
   }
 
-  async #configure(change: Proposal): Promise<void> {
+  /** Calls the leader, whichever node that is. */
+  get #admin(): AdminServiceClient {
     this.#getRunningNode();
-    await this.#joiner.configure(change, this.#getLeaderCandidates());
+    return new AdminServiceClient(this.groupStatus.leaders, ADMIN_SERVICE);
   }
 
   /** Limits of what the group keeps for its clients, as applied by this node. */
@@ -519,12 +511,6 @@ export class RaftService extends RaftEventEmitter {
     const { node } = this.#lifecycle;
     if (node && !this.isClosed) return node;
     throw new DecoraftError('Unavailable', `node ${this.id} is not running`);
-  }
-
-  /** Addresses that may lead to the leader, the known leader first. */
-  #getLeaderCandidates(): readonly string[] {
-    const leader = this.#lifecycle.node?.leaderAddress;
-    return [...(leader === undefined ? [] : [leader]), ...this.members.map(({ address }) => address)];
   }
 }
 

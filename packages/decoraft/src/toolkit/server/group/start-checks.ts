@@ -1,10 +1,9 @@
 /** Checks the machines of a server against its options and services, when their groups start. */
 import type { Logger } from '../../base/index.js';
 import type { RpcServer } from '../../rpc/server/index.js';
-import { checkEarlierServiceCalls } from '../workflows/check-services.js';
 import { checkReceivers } from './check-receivers.js';
 import { checkLinkedRoles, checkOpenEntities, checkRoles, checkSharedMachines } from './check-roles.js';
-import type { ServedGroup } from './node-groups.js';
+import type { Feature, ServedGroup } from './feature.js';
 
 /** The state that all checks of one server share. */
 interface ServerChecks {
@@ -20,10 +19,17 @@ export class StartChecks {
   readonly #server: RpcServer;
   readonly #logger: Logger;
   readonly #listGroups: () => readonly ServedGroup[];
+  readonly #features: readonly Feature[];
   readonly #shared: ServerChecks;
   #hasStarted = false;
 
-  constructor(server: RpcServer, logger: Logger, listGroups: () => readonly ServedGroup[]) {
+  constructor(
+    server: RpcServer,
+    logger: Logger,
+    listGroups: () => readonly ServedGroup[],
+    features: readonly Feature[] = [],
+  ) {
+    this.#features = features;
     this.#server = server;
     this.#logger = logger;
     this.#listGroups = listGroups;
@@ -42,7 +48,7 @@ export class StartChecks {
     const groups = this.#listGroups();
     checkOpenEntities(this.#server.options, groups);
     checkLinkedRoles(this.#server.options, groups);
-    checkEarlierServiceCalls(groups, this.#server);
+    for (const { checkMachines } of this.#features) checkMachines?.(groups, this.#server);
   }
 
   /** Logs likely mistakes. Call it after the groups have started. */
@@ -66,7 +72,8 @@ export class StartChecks {
     // A key of `roles` may name a machine of any group, and a group registers machines until it starts.
     if (all.every((checks) => checks.#hasStarted)) {
       const allGroups = all.flatMap((checks) => checks.#listGroups());
-      yield* checkRoles(Object.keys(server.options.roles ?? {}), server, allGroups);
+      const builtIn = this.#features.flatMap(({ machines }) => (machines ? { machines } : []));
+      yield* checkRoles(Object.keys(server.options.roles ?? {}), server, [...allGroups, ...builtIn]);
     }
     if (server.authenticates) yield* checkSharedMachines(server.options, this.#listGroups());
     yield* checkReceivers(this.#listGroups());

@@ -9,9 +9,8 @@
  * of old files until three quarters. Ages are in log time: a node that learns of an old deletion late purges
  * at once.
  */
-import { advanceLogTime } from '../../archive/index.js';
 import { DecoraftError, getErrorMessage, sleep, ThrottledLogger, type Wait } from '../../base/index.js';
-import type { Duty, HostPorts, RaftNode } from '../../host/index.js';
+import { advanceLogTime, type Duty, type HostPorts, type RaftNode } from '../../host/index.js';
 import { toIndex } from '../../raft/index.js';
 import { exportSnapshot, type LogHistory, type NodeLog } from '../../storage/index.js';
 
@@ -27,8 +26,8 @@ const MAX_SEARCHED_ENTRIES = 1_000;
 interface HistoryExpiryOptions {
   readonly group: { readonly log: NodeLog | undefined; readonly ports: HostPorts };
   readonly maxHistoryMs: number;
-  /** Reports the last entry that the continuous backup has. Never rejects. */
-  readonly backup: { readState(): Promise<{ readonly index: number }> } | undefined;
+  /** Returns the copy of the log, such as a continuous backup, if the group has one. */
+  readonly findCopy: () => { readIndex(): Promise<number> } | undefined;
 }
 
 /** The first change after a purge, as far as the log has been searched. */
@@ -211,8 +210,8 @@ export class HistoryExpiry implements Duty {
   async #hasReaders(node: RaftNode, history: LogHistory, through: number): Promise<boolean> {
     if (history.hasOldReaders || node.snapshots.isLogHeld) return true;
     if (node.isLeader && node.status().progress.some(({ match }) => match < through)) return true;
-    const backup = await this.#options.backup?.readState();
-    return backup !== undefined && backup.index < through;
+    const copiedIndex = await this.#options.findCopy()?.readIndex();
+    return copiedIndex !== undefined && copiedIndex < through;
   }
 
   async #until(holds: () => boolean | Promise<boolean>): Promise<void> {

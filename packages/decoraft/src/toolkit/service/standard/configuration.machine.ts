@@ -47,10 +47,6 @@ export interface KnownReplica {
     ofSession(session: SessionId): Iterable<{ readonly pendingCount: number }>;
     counts(session?: SessionId): readonly CountedEvent[];
   };
-  readonly named: {
-    list(): readonly NamedSubscriptionRecord[];
-    describeOldest(name: string): OldestEventRecord | undefined;
-  };
   readonly quotas: {
     getUsed(user: string, holding: (typeof HOLDINGS)[number]): number;
     listUsers(): { readonly users: Iterable<string>; readonly isComplete: boolean };
@@ -59,6 +55,10 @@ export interface KnownReplica {
 }
 
 export interface KnownGroup {
+  readonly named: {
+    list(): readonly NamedSubscriptionRecord[];
+    describeOldest(name: string): OldestEventRecord | undefined;
+  };
   readonly replica: KnownReplica;
   /** Members as applied by the replica, sorted by ID. */
   readonly members: () => readonly GroupMember[];
@@ -128,12 +128,12 @@ export class Configuration extends StateMachine {
 
   /** The named subscriptions of the group with their lag, sorted by name. */
   @qry({ roles: ['decoraft:backend'] }) namedSubscriptions(): readonly NamedSubscriptionRecord[] {
-    return this.#group.replica.named.list();
+    return this.#group.named.list();
   }
 
   /** The event that a named subscription delivers next; `undefined` if there is none. */
   @qry oldestEvent(subscription: string): OldestEventRecord | undefined {
-    return this.#group.replica.named.describeOldest(subscription);
+    return this.#group.named.describeOldest(subscription);
   }
 
   /** Current limits of the group for its clients' state: the agreed ones, and defaults for all others. */

@@ -12,6 +12,7 @@ import {
   type Call,
   type CommandProposal,
   getSession,
+  isWorkflow,
   type MachineHash,
   MAY_HAVE_MOVED,
   type OpenSessionProposal,
@@ -61,14 +62,21 @@ import type { InterventionListener } from './common/delivery.js';
 import { Messages } from './messages/messages.js';
 import { Pausable, type PausableWork } from './common/pausable.js';
 import { GroupLedger } from './messages/group-ledger.js';
-import { type EntryResult, type Feature, Features } from './registry/seams.js';
+import { type ReplicaFeature, Features } from './registry/seams.js';
 import { SessionTickets } from './sessions/session-tickets.js';
 import { AgreedLimits, Sessions } from './sessions/sessions.js';
 import { decodeMachines, viewMachines } from './snapshot/machine-snapshots.js';
 import { encodeHead, type ReplicaSnapshotHeader, withoutErrorTexts } from './snapshot/replica-snapshot.js';
 import { MachineViews } from './execution/machine-views.js';
 import { ReplicaView } from './snapshot/replica-view.js';
-import { type ChunksBySection, decodeSections, type Section, type SectionData } from './common/sections.js';
+import {
+  type ChunksBySection,
+  createMissingFeatureError,
+  decodeSections,
+  isOfFeature,
+  type Section,
+  type SectionData,
+} from './common/sections.js';
 import { type ReplicaSnapshot, SnapshotReader } from './snapshot/snapshot-stream.js';
 import { CursorKey } from './common/cursors.js';
 import { Sweeps } from '../store/sweep/sweeps.js';
@@ -223,15 +231,18 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
     machines.register(SEMANTICS_NAME, createSemanticsMachine());
   }
 
-  /** Attaches a feature. Its hooks run after those of the earlier ones. */
-  protected use<Added extends Feature>(feature: Added): Added {
+  /** Adds a feature. Its hooks run after those of the earlier ones. */
+  protected use<Added extends ReplicaFeature>(feature: Added): Added {
     this.features.add(feature);
     if (feature.section) this.sections.push(feature.section);
+    for (const part of feature.parts ?? []) this.use(part);
     return feature;
   }
 
   #checkClass(newest: RegisteredMachine): void {
     for (const feature of this.features.all) feature.checkClass?.(newest);
+    if (isWorkflow(newest.table) && !this.features.runs)
+      throw createMissingFeatureError(`machine ${newest.name}`, 'workflows');
     if (!newest.hasKeys) assertNeedsNoKeys(newest);
   }
 
@@ -344,6 +355,8 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
       this.#assertNext(index);
       const { time, principal, proposal, seed, defersWork = false } = decodeEntry(entry);
       if (proposal.kind === 'agree-machines') this.upgrades.assertApplicable(proposal);
+      if (isOfFeature(proposal.kind) && !this.features.entries.has(proposal.kind))
+        throw createMissingFeatureError(`entry ${index}`, proposal.kind);
       if (proposal.kind === 'verdict') this.calls.applyVerdict(proposal);
       this.#principal = principal;
       this.#defersWork = defersWork;
@@ -598,7 +611,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
     this.effects.reset();
     const { kind } = proposal;
     const { perCommand, perEntry } = this.semantics.dueWork;
-    const isBackground = kind === 'advance-time' || kind === 'deliver' || kind === 'user-turns';
+    const isBackground = kind === 'advance-time' || kind === 'split.deliver' || kind === 'user-turns';
     const limit = isBackground ? perEntry : perCommand;
     // The entry that makes a group ready runs no messages yet. It moves the log time after its start, so their
     // commands would see the old time.
@@ -774,7 +787,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
         yield* this.#activate(proposal, index);
         return reply(EMPTY_OUTCOME);
       default: {
-        const apply = this.features.entries[proposal.kind] as (own: Proposal) => EntryResult;
+        const apply = this.features.entries.get(proposal.kind)!;
         const result = (yield* this.calls.step(() => apply(proposal))) ?? NO_BYTES;
         return reply({ kind: 'value', value: 'next' in result ? yield* result : result });
       }

@@ -7,7 +7,7 @@ import {
   nodeId,
   type Role,
   toTerm,
-} from '../../../../src/raft/index.js';
+} from '../../../../src/toolkit/raft/index.js';
 import { type NodeObservation } from '../../../../src/testing/index.js';
 
 export interface DrawnNode {

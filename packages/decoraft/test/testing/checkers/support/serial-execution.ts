@@ -1,4 +1,4 @@
-import type { Random } from '../../../../src/base/index.js';
+import type { Random } from '../../../../src/toolkit/base/index.js';
 import type { Operation, SequentialMachine } from '../../../../src/testing/index.js';
 
 export interface SerialExecution<State, Input, Output> {

@@ -5,7 +5,7 @@ import {
   MachineClient,
   type Subscription,
   type Unsubscribe,
-} from '../../../client/index.js';
+} from '../../../../toolkit/client/index.js';
 import type {
   GroupChange,
   GroupLeaderChange,

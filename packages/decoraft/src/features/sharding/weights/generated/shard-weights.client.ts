@@ -5,7 +5,7 @@ import {
   MachineClient,
   type Subscription,
   type Unsubscribe,
-} from '../../../client/index.js';
+} from '../../../../toolkit/client/index.js';
 import type { ShardWeights } from '../shard-weights.machine.js';
 import type { WeightRecord, WeightsView } from '../weights.js';
 import { TABLE } from './shard-weights.table.js';

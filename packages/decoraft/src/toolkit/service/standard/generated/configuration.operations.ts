@@ -8,15 +8,15 @@ import { TABLE } from './configuration.table.js';
 export const Configuration: typeof Source = defineOperations(Source, TABLE, {
   takesArguments: true,
   ...application.getFacts('Configuration', {
-    id: '27c223a593c0',
+    id: '75bdb2b7182e',
     fingerprint: {
       hooks: 'e281717651d9',
-      bundle: '50ca85d7045a',
+      bundle: 'afcfb8597049',
     },
   }),
   isBuiltIn: true,
   sources: {
-    '../configuration.machine.ts': '244a94ce',
+    '../configuration.machine.ts': '15a9861e',
   },
 });
 export type Configuration = Source;

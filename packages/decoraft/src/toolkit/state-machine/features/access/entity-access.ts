@@ -20,14 +20,14 @@ import { parseEventPrefix } from '../../replica/events/event-keys.js';
 import type { Subscription } from '../../replica/events/topic.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
-import type { AccessRequest, Feature, Guard, RuleRunner } from '../../replica/registry/seams.js';
+import type { AccessRequest, ReplicaFeature, Guard, RuleRunner } from '../../replica/registry/seams.js';
 import { assertAccessDeclared, getAccess } from './declaration.js';
 import type { Root } from '../../transaction/nested-calls.js';
 import { admitsEverybody, findRefusal } from './verdict.js';
 
 type Method = Pick<Operation, 'id' | 'kind' | 'name'>;
 
-export class EntityAccess implements Feature, Guard {
+export class EntityAccess implements ReplicaFeature, Guard {
   readonly guard: Guard = this;
   readonly admitsEverybody = admitsEverybody;
   readonly #core: ReplicaCore;

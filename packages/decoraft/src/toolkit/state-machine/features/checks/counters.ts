@@ -15,7 +15,12 @@ import { ignoreFault, rethrowFault, withoutLimits } from '../../../base/index.js
 import { type MachineId, DEPENDS_ON_COUNTER } from '../../../protocol/index.js';
 import { Digest } from '../../fields/digest.js';
 import type { PackageUse, ScopeSlot, Sources } from '../../realm/sources.js';
-import type { CommandVerifier, Feature, Trial, VerifiedCommand } from '../../replica/registry/seams.js';
+import type {
+  CommandVerifier,
+  ReplicaFeature,
+  Trial,
+  VerifiedCommand,
+} from '../../replica/registry/seams.js';
 import type { CoreOptions, ReplicaCore } from '../../replica/replica-core.js';
 
 export interface CounterOptions {
@@ -39,7 +44,7 @@ interface LentSlot {
 
 type Outcome = Parameters<Trial['mustUndo']>[0];
 
-export class CounterCheck implements Feature, CommandVerifier {
+export class CounterCheck implements ReplicaFeature, CommandVerifier {
   readonly commandVerifier: CommandVerifier | undefined;
   readonly #core: ReplicaCore<CoreOptions & CounterOptions>;
   /** By `machine.method`. */

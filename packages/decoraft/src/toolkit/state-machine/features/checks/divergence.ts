@@ -1,7 +1,7 @@
 import type { ComparisonProposal, StateCheckProposal } from '../../../protocol/index.js';
 import type { Section } from '../../replica/common/sections.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
-import type { EntryHandlers, Feature } from '../../replica/registry/seams.js';
+import type { EntryHandlers, ReplicaFeature } from '../../replica/registry/seams.js';
 import type { ReplicaView } from '../../replica/snapshot/replica-view.js';
 import { Comparisons } from './comparisons.js';
 
@@ -9,9 +9,9 @@ import { Comparisons } from './comparisons.js';
  * Opens a view at each comparison of states, and keeps the reports for snapshots. A node acts on the reports before
  * its replica applies them: see `ComparisonReader`.
  */
-export class StateChecks implements Feature {
+export class StateChecks implements ReplicaFeature {
   comparisons = new Comparisons();
-  readonly entries: EntryHandlers = {
+  readonly entries: EntryHandlers<ComparisonProposal> = {
     'state-check': (proposal) => this.#begin(proposal),
     'state-hashes': (proposal) => this.#record(proposal),
     'reject-states': (proposal) => this.#record(proposal),

@@ -15,11 +15,11 @@ import type { CommandPosition } from '../../replica/common/position.js';
 import { SUSPENDED, toErrorOutcome } from '../../replica/common/entry-result.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
-import type { CheckContext, Feature, Holder, SystemCalls } from '../../replica/registry/seams.js';
+import type { CheckContext, ReplicaFeature, Holder, SystemCalls } from '../../replica/registry/seams.js';
 import { IdempotencyKeys, MAX_TRIVIAL_RESULT_BYTES } from './idempotency-keys.js';
 
 /** Runs the commands that have an idempotency key. */
-export class KeyedCommands implements Feature {
+export class KeyedCommands implements ReplicaFeature {
   readonly state = new IdempotencyKeys();
   readonly calls: SystemCalls = {
     machine: KEYS_MACHINE,

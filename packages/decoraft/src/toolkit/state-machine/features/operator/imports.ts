@@ -20,7 +20,6 @@ import {
 import {
   BEGIN_IMPORT,
   type Call,
-  type EntityAddress,
   IMPORT_DATA,
   IMPORT_MACHINE,
   IMPORT_NAME,
@@ -42,7 +41,7 @@ import type { Section } from '../../replica/common/sections.js';
 import type { EditedInstance } from '../../replica/execution/invocation.js';
 import { decodeCall, getOperation } from '../../replica/machines/decode-call.js';
 import type { CallTable, RegisteredMachine } from '../../replica/machines/registration.js';
-import type { CheckContext, Feature, FirstUse, SystemCalls } from '../../replica/registry/seams.js';
+import type { CheckContext, ReplicaFeature, FirstUse, SystemCalls } from '../../replica/registry/seams.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
 import type { TimerStore } from '../../replica/timers/timers.js';
 import { Entity } from '../../store/entities/entity.js';
@@ -71,15 +70,7 @@ type StoreArguments = readonly [
   version?: number,
 ];
 
-/** The erasures that the group remembers. */
-interface Erasures {
-  readonly memory: {
-    readonly forgottenUntilMs: number;
-    isErasedSince(target: EntityAddress | string, sinceMs: number): boolean;
-  };
-}
-
-export class Imports implements Feature {
+export class Imports implements ReplicaFeature {
   readonly calls: SystemCalls = {
     machine: IMPORT_MACHINE,
     run: (call, session, principal) => this.#run(call, session, principal),
@@ -99,16 +90,13 @@ export class Imports implements Feature {
       const links = reader ? readMany(reader, () => [reader.u32() as MachineId, reader.text()] as const) : [];
       return () => (this.#awaitedLinks = new Map(links));
     },
-    convertForRestore: (head) => head,
   };
   readonly #core: ReplicaCore;
-  readonly #erasures: Erasures;
   /** The single machines that await an `ImportedPart`. An entity has its link in its record, which a split moves. */
   #awaitedLinks = new Map<MachineId, string>();
 
-  constructor(core: ReplicaCore, erasures: Erasures) {
+  constructor(core: ReplicaCore) {
     this.#core = core;
-    this.#erasures = erasures;
   }
 
   /** Returns the table that describes a call, if it belongs to an import. */
@@ -237,7 +225,7 @@ export class Imports implements Feature {
   }
 
   #checkAge(origin: ImportOrigin | undefined): void {
-    const { forgottenUntilMs } = this.#erasures.memory;
+    const { forgottenUntilMs } = this.#core.features.erased;
     if (!origin || origin.dumpedMs > forgottenUntilMs) return;
     const problem = `the group only remembers its erasures since ${new Date(forgottenUntilMs).toISOString()}`;
     throw new DecoraftError(
@@ -247,12 +235,12 @@ export class Imports implements Feature {
   }
 
   #isErased({ dumpedMs, key, machine, owner }: ImportOrigin, targetName: string, targetKey: string): boolean {
-    const { memory } = this.#erasures;
+    const { erased } = this.#core.features;
     const source = { machine: findActivatedId(this.#core, machine), key };
     const target = { machine: findActivatedId(this.#core, targetName), key: targetKey };
     // An erasure does not list the entities that its user had already destroyed.
     const owners = owner === undefined ? [] : [owner];
-    return [source, target, ...owners].some((subject) => memory.isErasedSince(subject, dumpedMs));
+    return [source, target, ...owners].some((subject) => erased.getTimeMs(subject) >= Math.max(1, dumpedMs));
   }
 
   /** These calls are logged with the name, so only the names that the group has activated may count. */

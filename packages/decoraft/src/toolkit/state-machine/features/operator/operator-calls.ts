@@ -27,7 +27,7 @@ import type { CommandMethod } from '../../replica/execution/invocation.js';
 import { toErrorOutcome } from '../../replica/common/entry-result.js';
 import type { CallTable, RegisteredMachine } from '../../replica/machines/registration.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
-import type { CheckContext, Feature, FirstUse, SystemCalls } from '../../replica/registry/seams.js';
+import type { CheckContext, ReplicaFeature, FirstUse, SystemCalls } from '../../replica/registry/seams.js';
 import { authorizeOperator, findActivatedId, findWriteObstacle, runIntervention } from './intervention.js';
 import { ShortageError } from '../../replica/common/shortage.js';
 import { ValueSlot } from './value-slot.js';
@@ -46,7 +46,7 @@ type EditArguments = readonly [path: readonly string[], seen: string, value: str
 type CallArguments = readonly [machine: string, operation: OperationId, args: readonly unknown[]];
 type EachArguments = readonly [...CallArguments, range: RangeSelection];
 
-export class OperatorCalls implements Feature {
+export class OperatorCalls implements ReplicaFeature {
   readonly calls: SystemCalls = {
     machine: OPERATOR_MACHINE,
     run: (call, session, principal) => this.#run(call, session, principal),

@@ -10,13 +10,13 @@
  *
  * Messages to the machine belong to their senders, so they stay: they fail like any invalid message.
  */
-import { ByteReader, ByteWriter, DecoraftError } from '../../../base/index.js';
-import type { MachineId } from '../../../protocol/index.js';
+import { DecoraftError } from '../../../base/index.js';
+import type { MachineContents, MachineId, MachineRemovalProposal } from '../../../protocol/index.js';
+import { createSection } from '../../replica/common/sections.js';
 import { createRemovedError, type Removal } from '../../replica/registry/machine-registry.js';
 import type { ActivatedOperations } from '../../replica/machines/machine-versions.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
-import type { EntryHandlers, Feature } from '../../replica/registry/seams.js';
-import type { Section, SectionData } from '../../replica/common/sections.js';
+import type { EntryHandlers, ReplicaFeature } from '../../replica/registry/seams.js';
 import type { Semantics } from '../../semantics/versions.js';
 
 interface SavedState {
@@ -26,38 +26,23 @@ interface SavedState {
   readonly nextRoundMs: number;
 }
 
-/** A feature that keeps state about machines. */
-interface RemovalListener {
-  /** Called when a machine has lost its data. From then on, some replicas may run a build without it. */
-  machineRemoved(machine: MachineId): void;
-}
-
 const NO_REMOVALS: SavedState = { removals: [], hidden: [], nextRoundMs: 0 };
 
-export class MachineRemovals implements Feature {
-  readonly entries: EntryHandlers = {
+export class MachineRemovals implements ReplicaFeature {
+  readonly entries: EntryHandlers<MachineRemovalProposal> = {
     'remove-machine': ({ name }) => this.#remove(name),
     'reuse-machine': ({ name }) => this.#reuse(name),
   };
-  readonly section: Section = {
+  readonly section = createSection<SavedState>({
     name: 'removals',
     save: () => this.#save(),
-    decode: (data) => {
-      const state = data ? (JSON.parse(new ByteReader(data.head).text()) as SavedState) : NO_REMOVALS;
-      return () => this.#restore(state);
-    },
-    convertForRestore: (head) => head,
-  };
+    restore: (state = NO_REMOVALS) => this.#restore(state),
+  });
   readonly #core: ReplicaCore;
-  readonly #listeners: readonly RemovalListener[];
-  readonly #pauses: RemovalListener;
   #nextRoundMs = 0;
 
-  /** @param pauses Only called in the root, whose order ends the pause in the parts of a split group. */
-  constructor(core: ReplicaCore, listeners: readonly RemovalListener[], pauses: RemovalListener) {
+  constructor(core: ReplicaCore) {
     this.#core = core;
-    this.#listeners = listeners;
-    this.#pauses = pauses;
   }
 
   get #rules(): Semantics['removals'] {
@@ -82,6 +67,20 @@ export class MachineRemovals implements Feature {
     if (this.all.some((removal) => removal.name === name && !removal.isReusable)) return undefined;
     const names = activations.listed.map((definition) => definition.name).join(', ') || 'none';
     throw new DecoraftError('NotFound', `the group runs no machine ${name}; it has ${names}`);
+  }
+
+  /** Throws like {@link select}. */
+  countContents(name: string): MachineContents {
+    const { entities, features, timers } = this.#core;
+    const id = this.select(name)?.activated.machine;
+    const store = id === undefined ? undefined : entities.stores.get(id);
+    return {
+      entities: store?.status.count ?? 0,
+      timers: store?.timerCount ?? timers.all().find(({ machine }) => machine === id)?.waiting.length ?? 0,
+      namedSubscriptions: features.named.all
+        .filter(({ machine }) => machine === id)
+        .map((topic) => topic.name),
+    };
   }
 
   /** Repeats the removals of the root in a part of a split group. */
@@ -126,8 +125,7 @@ export class MachineRemovals implements Feature {
     machines.removals.set(machine, removal);
     this.#delete(removal);
     features.settingsChanged();
-    // Last, because a part would run the paused work if the end of the pause arrived before the removal.
-    this.#pauses.machineRemoved(machine);
+    for (const feature of features.all) feature.removalAnnounced?.(machine);
   }
 
   #reuse(name: string): void {
@@ -159,7 +157,7 @@ export class MachineRemovals implements Feature {
     messages.cancelTimersOfMachine(machine);
     messages.wakeAll();
     upgrades.machineRemoved(table, this.#core.visibleIndex);
-    for (const listener of this.#listeners) listener.machineRemoved(machine);
+    for (const feature of this.#core.features.all) feature.machineRemoved?.(machine);
     live.invalidateAll();
     effects.addEffects([{ kind: 'machine-removed', index: this.#core.visibleIndex }]);
   }
@@ -173,15 +171,10 @@ export class MachineRemovals implements Feature {
     instances.restored?.();
   }
 
-  #save(): SectionData | undefined {
+  #save(): SavedState | undefined {
     const { all: removals } = this;
     if (removals.length === 0) return undefined;
-    const state: SavedState = {
-      removals,
-      hidden: [...this.#core.rows.hidden],
-      nextRoundMs: this.#nextRoundMs,
-    };
-    return { head: new ByteWriter().text(JSON.stringify(state)).finish() };
+    return { removals, hidden: [...this.#core.rows.hidden], nextRoundMs: this.#nextRoundMs };
   }
 
   #restore({ hidden, nextRoundMs, removals }: SavedState): void {

@@ -16,7 +16,7 @@ import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import { claimsRoom } from '../../replica/machines/without-rollback.js';
 import type { PausableWork } from '../../replica/common/pausable.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
-import type { BegunCommand, CommandMeter, Feature, Holder } from '../../replica/registry/seams.js';
+import type { BegunCommand, CommandMeter, ReplicaFeature, Holder } from '../../replica/registry/seams.js';
 import { type Holding, ShortageError } from '../../replica/common/shortage.js';
 import { assertUncorrupted, type Section, type SectionData } from '../../replica/common/sections.js';
 import { getFields } from '../../fields/machine-state.js';
@@ -175,7 +175,7 @@ class Charge implements CommandMeter {
   }
 }
 
-export class MachineMeters implements Feature {
+export class MachineMeters implements ReplicaFeature {
   readonly section: Section = {
     name: 'meters',
     save: () => this.#save(),
@@ -183,7 +183,6 @@ export class MachineMeters implements Feature {
       const meters = data ? decodeMeters(data) : new Map<MachineId, MachineMeter>();
       return () => (this.#meters = meters);
     },
-    convertForRestore: (head) => head,
   };
   readonly holder: Holder = {
     getUsed: (user, holding) => this.#sum(holding, (shares) => shares.get(user)),

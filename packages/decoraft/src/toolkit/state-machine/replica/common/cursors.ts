@@ -44,7 +44,6 @@ export class CursorKey {
       assertUncorrupted(!data || data.head.length === KEY_BYTES, `the key must have ${KEY_BYTES} bytes`);
       return () => this.#setBytes(data?.head);
     },
-    convertForRestore: (head) => head,
   };
 
   /** Zeros before the first entry, when the group has no data of users yet. */

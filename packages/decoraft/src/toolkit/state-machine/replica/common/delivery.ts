@@ -2,7 +2,7 @@
  * The types that messages share with the commands that send and receive them. For an overview, see `messages.ts`.
  */
 import { getUser, type Ledger, type LoggedPrincipal, type RowKey } from '../../../base/index.js';
-import type { Call, MachineId, MessageError, TimerId } from '../../../protocol/index.js';
+import type { Call, EntityAddress, MachineId, MessageError, TimerId } from '../../../protocol/index.js';
 import type { Shortage } from './shortage.js';
 
 /** The reason why a command runs. */
@@ -173,4 +173,8 @@ export interface InterventionListener {
    * @param action Completes the sentence "an operator has …".
    */
   readonly onIntervention?: (address: Address, action: string) => void;
+  /** Called when an operator has replaced the whole state of an entity. Must not throw. */
+  readonly onReplaced?: (entity: EntityAddress & { readonly operator: string }) => void;
+  /** Called when an entity was erased, and without one at the end of each erasure. Must not throw. */
+  readonly onErased?: (entity?: EntityAddress) => void;
 }

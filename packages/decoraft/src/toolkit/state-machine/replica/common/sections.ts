@@ -1,5 +1,10 @@
 import { DecoraftError, getErrorMessageWithoutCode } from '../../../base/index.js';
-import type { MachineDefinition, SessionId } from '../../../protocol/index.js';
+import {
+  canonicalDecode,
+  canonicalEncode,
+  type MachineDefinition,
+  type SessionId,
+} from '../../../protocol/index.js';
 
 /** The state of a feature at one index. Equal states must give equal bytes. */
 export interface SectionData {
@@ -23,6 +28,7 @@ export interface SectionContext {
 
 /** Saves and restores the replicated state of a feature, under a name in every snapshot. */
 export interface Section {
+  /** In a feature: the name of the feature, a dot, and a name within it. */
   readonly name: string;
   /** Returns `undefined` for the initial state, which snapshots omit. */
   save(): SectionData | undefined;
@@ -33,8 +39,48 @@ export interface Section {
    * @returns Installs the state, after the machines and before the subscriptions. Must not throw.
    */
   decode(data: SectionData | undefined, snapshot: SectionContext): () => void;
-  /** Converts {@link SectionData.head} for a group that is restored from a backup, at `index`. */
-  convertForRestore(head: Uint8Array, index: number): Uint8Array;
+  /** Converts {@link SectionData.head} for a group that is restored from a backup, at `index`. Default: no change. */
+  convertForRestore?(head: Uint8Array, index: number): Uint8Array;
+}
+
+/** A state that is small enough for the head of a snapshot, and consists of plain data. */
+interface DataSection<State> {
+  readonly name: string;
+  /** Returns `undefined` for the initial state. Maps and Sets lose their order, so return arrays. */
+  save(): State | undefined;
+  /** Must not throw. */
+  restore(state: State | undefined): void;
+  /** See {@link Section.convertForRestore}. */
+  convertForRestore?(state: State, index: number): State;
+}
+
+export function createSection<State>(section: DataSection<State>): Section {
+  // The bytes in a decoded state are views, and a snapshot must not be retained.
+  const decode = (head: Uint8Array) => canonicalDecode(new Uint8Array(head)) as State;
+  return {
+    name: section.name,
+    save() {
+      const state = section.save();
+      return state === undefined ? undefined : { head: canonicalEncode(state) };
+    },
+    decode(data) {
+      const state = data && decode(data.head);
+      return () => section.restore(state);
+    },
+    convertForRestore: (head, index) =>
+      section.convertForRestore ? canonicalEncode(section.convertForRestore(decode(head), index)) : head,
+  };
+}
+
+/** Whether the name of a section, or the kind of an entry, is that of a feature which a node may lack. */
+export const isOfFeature = (name: string): boolean => name.includes('.');
+
+/** @param name That of the feature, or of one of its entries or sections. */
+export function createMissingFeatureError(place: string, name: string): DecoraftError {
+  const [feature] = name.slice(0, 40).split('.');
+  const problem = `${place} needs the feature ${feature}, which this node lacks`;
+  const remedy = `add it from decoraft/features/${feature} to the features of its RaftService, or upgrade Decoraft`;
+  return new DecoraftError('SchemaMismatch', `${problem}; ${remedy}`);
 }
 
 /**
@@ -59,6 +105,7 @@ export function decodeSections(
 export function getSection(sections: readonly Section[], name: string): Section {
   const section = sections.find((other) => other.name === name);
   if (section) return section;
+  if (isOfFeature(name)) throw createMissingFeatureError('the snapshot', name);
   const message = `the snapshot has the unknown section ${JSON.stringify(name.slice(0, 40))}`;
   throw new DecoraftError('SchemaMismatch', `${message}; use the version of Decoraft that wrote it`);
 }

@@ -34,7 +34,6 @@ export class CallDigest {
         this.reads.clear();
       };
     },
-    convertForRestore: (head) => head,
   };
   /** Takes the effects of the entry being applied. */
   readonly running = new Digest();

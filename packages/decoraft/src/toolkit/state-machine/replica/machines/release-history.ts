@@ -29,7 +29,6 @@ export class ReleaseHistory {
         this.#releases = releases;
       };
     },
-    convertForRestore: (head) => head,
   };
   /** The last rollback, failed switch or removal of a machine. The next build may lack the code of the entries up to it. */
   retiredIndex = 0;

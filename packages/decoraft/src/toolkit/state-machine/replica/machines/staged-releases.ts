@@ -1,5 +1,10 @@
 import { ByteReader, ByteWriter } from '../../../base/index.js';
-import type { MachineDefinition, MachineId } from '../../../protocol/index.js';
+import {
+  canonicalDecode,
+  canonicalEncode,
+  type MachineDefinition,
+  type MachineId,
+} from '../../../protocol/index.js';
 import type { Section } from '../common/sections.js';
 import { type ActivatedOperations, toActivatedOperations } from './machine-versions.js';
 import type { RegisteredMachine } from './registration.js';
@@ -30,13 +35,12 @@ export class StagedReleases {
     decode: (data) => {
       const reader = data && new ByteReader(data.head);
       const needsReview = reader?.u8() === 1;
-      const releases = reader ? this.#parse(reader.text()) : [];
+      const releases = reader ? this.#parse(reader.bytes()) : [];
       return () => {
         this.needsReview = needsReview;
         this.#replace(releases);
       };
     },
-    convertForRestore: (head) => head,
   };
   readonly #select: (table: ActivatedOperations) => RegisteredMachine;
   #all: readonly StagedRelease[] = [];
@@ -88,11 +92,11 @@ export class StagedReleases {
       ...release,
       machines: release.machines.map(({ table }) => table.activated),
     }));
-    return new ByteWriter().u8(Number(this.needsReview)).text(JSON.stringify(saved)).finish();
+    return new ByteWriter().u8(Number(this.needsReview)).bytes(canonicalEncode(saved)).finish();
   }
 
-  #parse(text: string): readonly StagedRelease[] {
-    return (JSON.parse(text) as StagedRelease<MachineDefinition>[]).map((release) => {
+  #parse(bytes: Uint8Array): readonly StagedRelease[] {
+    return (canonicalDecode(bytes) as StagedRelease<MachineDefinition>[]).map((release) => {
       const tables = release.machines.map(toActivatedOperations);
       return { ...release, machines: tables.map((table) => ({ table, runnable: this.#select(table) })) };
     });

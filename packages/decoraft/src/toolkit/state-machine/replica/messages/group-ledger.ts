@@ -91,7 +91,6 @@ export class GroupLedger {
     name: 'quotas',
     save: () => this.#save(),
     decode: (data) => this.#decode(data),
-    convertForRestore: (head) => head,
   };
   /** The users whose deferred work has run since their last turn, or waits for the next. By ID. */
   readonly active = new Map<string, UserRuns>();

@@ -126,7 +126,6 @@ export class Messages implements Delivery {
       const state = data ? MessageState.decode(data) : new MessageState();
       return () => this.reset(state);
     },
-    convertForRestore: (head) => head,
   };
   readonly capacity: Capacity;
   readonly ranges: Ranges;
@@ -720,6 +719,12 @@ export class Messages implements Delivery {
 
   list(selection: MessageSelection): MessageList {
     return listMessages(this.#core, this.state, selection);
+  }
+
+  /** Returns all messages that are pending or have failed. */
+  listLetters(): readonly Letter[] {
+    const { deadLetters, mailboxes } = this.state;
+    return [...mailboxes.listAll().flatMap(({ letters }) => letters.toArray()), ...deadLetters.values()];
   }
 
   /** Retries or discards the messages and timers that an operator has selected. Returns their number. */

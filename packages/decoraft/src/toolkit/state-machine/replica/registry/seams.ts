@@ -2,17 +2,25 @@
  * The seams between the core of a replica and its features. A feature imports the core; the core only calls
  * these interfaces, `EventSink` and `Section`. They are internal, not an API for plug-ins.
  */
-import type { CheckAccess, Ledger, Principal, RowKey } from '../../../base/index.js';
+import type { CheckAccess, Ledger, LoggedPrincipal, Principal, RowKey } from '../../../base/index.js';
 import type {
   Call,
   ChildGroup,
+  EntityAddress,
+  ErasureRecord,
+  GroupLimits,
   IndexRange,
   MachineId,
+  MessageError,
+  NamedSubscriptionRecord,
+  OldestEventRecord,
   Operation,
   Outcome,
   Proposal,
+  RunStatus,
   SessionId,
   SlotRange,
+  SplitInfo,
   SubscribeProposal,
 } from '../../../protocol/index.js';
 import type { StateMachine } from '../../api/machine.js';
@@ -32,21 +40,27 @@ import type { WriteObserver } from '../../fields/object-graph.js';
 import type { UndoLog } from '../../fields/undo-log.js';
 import type { Obstacles } from '../execution/obstacles.js';
 import type { CommandPosition } from '../common/position.js';
+import type { Topic } from '../events/topic.js';
 import type { StagedRelease } from '../machines/staged-releases.js';
 
 /**
  * Behaviour that the core of a replica also works without, so every member is optional. Hooks are synchronous.
  * Unless noted otherwise, they run while an entry is applied, must be deterministic, and must not throw.
  */
-export interface Feature {
+export interface ReplicaFeature {
   /** The kinds of entries that it applies. The result or error of a handler is the outcome of the entry. */
-  readonly entries?: EntryHandlers;
+  readonly entries?: Readonly<Record<string, (proposal: never) => EntryResult>>;
+  /** Further objects of the feature that have hooks. */
+  readonly parts?: readonly ReplicaFeature[];
   readonly calls?: SystemCalls;
   readonly events?: EventSink;
   readonly section?: Section;
   readonly ownership?: Ownership;
   readonly guard?: Guard;
   readonly holder?: Holder;
+  readonly named?: NamedTopics;
+  readonly erased?: ErasedData;
+  readonly runs?: StoredRuns;
   /**
    * The machines whose timers and messages must not run. The feature changes this one set in place, stores it in
    * snapshots, and calls `Messages.wakeResumed` after a removal.
@@ -73,10 +87,15 @@ export interface Feature {
   sessionRemoved?(id: SessionId): void;
   /** Limits, activated versions or the events that a sink takes may have changed. */
   settingsChanged?(): void;
+  /** Called when a machine has lost its data. From then on, some replicas may run a build without it. */
+  machineRemoved?(machine: MachineId): void;
+  /** Called after {@link machineRemoved} and {@link settingsChanged}, but not in the parts of a split group. */
+  removalAnnounced?(machine: MachineId): void;
 }
 
-export type EntryHandlers = {
-  readonly [Kind in Proposal['kind']]?: (proposal: Proposal & { readonly kind: Kind }) => EntryResult;
+/** Has a handler for each kind in the union `Entry`. */
+export type EntryHandlers<Entry extends Proposal> = {
+  readonly [Kind in Entry['kind']]: (proposal: Entry & { readonly kind: Kind }) => EntryResult;
 };
 
 /** A handler is one step of its entry. If it has several calls of the user's code, it returns further steps. */
@@ -120,6 +139,10 @@ export interface FirstUse {
 export interface Ownership {
   /** Whether other groups may send calls to this one. */
   readonly hasNeighbours: boolean;
+  /** The group from which a split has created this one; empty for a root. */
+  readonly parent: string;
+  /** Whether a split has created this group. Its root then keeps the sessions and the settings. */
+  readonly isChild: boolean;
   /** False while the state of the group is still arriving from another. No code of a machine may run then. */
   readonly isReady: boolean;
   /** True while the group is about to switch to a release together with others. No state of a machine may change then. */
@@ -137,6 +160,8 @@ export interface Ownership {
   assertHolds(machine: MachineId, key: string): void;
   /** @throws DecoraftError `Unavailable` until the group {@link isReady}, and has received the session. */
   assertReady(session?: SessionId): void;
+  /** @throws DecoraftError `InvalidArgument` if the group {@link isChild}. The message says that it cannot do `action`. */
+  assertRoot(action: string): void;
   /** @throws DecoraftError `Unavailable` while the group {@link isFrozen}. */
   assertNotFrozen(): void;
   /** Must be called before the state of a key changes. */
@@ -147,6 +172,10 @@ export interface Ownership {
   findRemote(machine: MachineId): ActivatedOperations | undefined;
   /** Returns the neighbour on the path to an instance, or to the single machines; `undefined` if that is here. */
   findRoute(address: Address): string | undefined;
+  /** Like {@link findRoute}, for a query. Returns the parent until this group {@link isReady}. */
+  findHolder(address: Address): string | undefined;
+  /** Returns what a client needs to find the parts, and to wait for their messages. */
+  describe(): Omit<SplitInfo, 'cluster' | 'index'>;
   /** Returns the messages that a neighbour has not confirmed; by default, those of all neighbours. */
   getOutgoing(neighbour?: string): Backlog;
   forward(neighbour: string, message: Message): void;
@@ -183,6 +212,8 @@ export interface UserBacklogs {
 
 const OWNS_EVERYTHING: Ownership = {
   hasNeighbours: false,
+  parent: '',
+  isChild: false,
   isReady: true,
   isFrozen: false,
   hasHandedOver: false,
@@ -193,11 +224,14 @@ const OWNS_EVERYTHING: Ownership = {
   holdsPartition: () => true,
   assertHolds() {},
   assertReady() {},
+  assertRoot() {},
   assertNotFrozen() {},
   noteChange() {},
   noteRowChange() {},
   findRemote: () => undefined,
   findRoute: () => undefined,
+  findHolder: () => undefined,
+  describe: () => ({ children: [], settingsIndex: 0, partitioned: [], queues: [], links: [] }),
   getOutgoing: () => ({ count: 0, bytes: 0 }),
   forward() {},
   spread() {},
@@ -208,6 +242,82 @@ const OWNS_EVERYTHING: Ownership = {
   isAbandoned: () => false,
   buildsUpdated() {},
 };
+
+/** The topics of subscriptions that outlive their sessions. */
+export interface NamedTopics {
+  /** Whether the group has any. */
+  readonly isActive: boolean;
+  readonly all: readonly {
+    readonly name: string;
+    readonly key: string;
+    readonly machine: MachineId;
+    /** The consumer that receives its events. */
+    readonly active: { readonly session: SessionId } | undefined;
+  }[];
+  /** Returns the limits of a topic's pending events; `undefined` unless the topic is one of these. */
+  findLimits(key: string): Pick<GroupLimits, 'pendingEventBytes' | 'pendingEvents'> | undefined;
+  /** Returns the key under which an event was published; `undefined` unless the topic is one of these. */
+  findEventKey(topic: Topic, number: number): string | undefined;
+  list(): readonly NamedSubscriptionRecord[];
+  describeOldest(name: string): OldestEventRecord | undefined;
+}
+
+const NO_NAMED_TOPICS: NamedTopics = {
+  isActive: false,
+  all: [],
+  findLimits: () => undefined,
+  findEventKey: () => undefined,
+  list: () => [],
+  describeOldest: () => undefined,
+};
+
+/** Remembers which data was erased, so that no import or repair brings it back. */
+export interface ErasedData {
+  /** Erasures up to this time may be missing. */
+  readonly forgottenUntilMs: number;
+  readonly records: readonly ErasureRecord[];
+  /** Returns the time at which an entity, or the data of a principal, was last erased; 0 if that is not known. */
+  getTimeMs(target: EntityAddress | string): number;
+  /** Returns the chunks that a split passes to {@link inherit} in its child. */
+  encode(): Iterable<Uint8Array>;
+  inherit(chunks: Iterable<Uint8Array>): void;
+}
+
+const NOTHING_ERASED: ErasedData = {
+  forgottenUntilMs: 0,
+  records: [],
+  getTimeMs: () => 0,
+  encode: () => [],
+  inherit() {},
+};
+
+/** Reads and changes the encoded states of runs, for the tools that visit all entities without waking them. */
+export interface StoredRuns {
+  /** Returns `undefined` unless the state is that of a run. */
+  read(machine: RegisteredMachine, state: Uint8Array): StoredRun | undefined;
+  /** Returns the state without the IDs of some senders. Their signals stay, because the run may depend on them. */
+  removeSenders(
+    machine: RegisteredMachine,
+    state: Uint8Array,
+    isRemoved: (user: string) => boolean,
+  ): Uint8Array;
+  /** Separates the fields of the user's class from a readable form of the journal, if the decoded state has one. */
+  describe(state: unknown): {
+    readonly fields: unknown;
+    readonly run?: { readonly status: RunStatus | undefined };
+  };
+}
+
+export interface StoredRun {
+  readonly hasStarted: boolean;
+  readonly principal: LoggedPrincipal | undefined;
+  /** The run that has started this one as its child. */
+  readonly parent: EntityAddress | undefined;
+  /** The users whose signals wait in it. */
+  readonly senders: readonly string[];
+  /** Fails the step of the parent, unless this run has ended. Only an entry may call this. */
+  failParent(error: MessageError): void;
+}
 
 /** Runs access rules as a part of one call. */
 export interface RuleRunner {
@@ -308,27 +418,34 @@ export interface CommandVerifier {
 
 /** The features of a replica, indexed by seam, so that a command visits none that it does not need. */
 export class Features {
-  readonly all: Feature[] = [];
-  readonly entries: EntryHandlers = {};
+  readonly all: ReplicaFeature[] = [];
+  readonly entries = new Map<string, (proposal: Proposal) => EntryResult>();
   readonly calls = new Map<MachineId, SystemCalls>();
   readonly sinks: EventSink[] = [];
   ownership = OWNS_EVERYTHING;
   pausedMachines: ReadonlySet<MachineId> = new Set();
   readonly holders: Holder[] = [];
-  openMeter: Feature['openMeter'];
+  openMeter: ReplicaFeature['openMeter'];
+  named = NO_NAMED_TOPICS;
+  erased = NOTHING_ERASED;
+  runs: StoredRuns | undefined;
   guard: Guard | undefined;
   commandVerifier: CommandVerifier | undefined;
 
-  add(feature: Feature): void {
+  add(feature: ReplicaFeature): void {
     const { calls, commandVerifier, entries, events, holder, ownership, pausedMachines } = feature;
     this.all.push(feature);
-    Object.assign(this.entries, entries);
+    for (const [kind, apply] of Object.entries(entries ?? {}))
+      this.entries.set(kind, apply as () => EntryResult);
     if (calls) this.calls.set(calls.machine, calls);
     if (events) this.sinks.push(events);
     if (ownership) this.ownership = ownership;
     if (holder) this.holders.push(holder);
     if (pausedMachines) this.pausedMachines = pausedMachines;
     this.openMeter ??= feature.openMeter;
+    this.named = feature.named ?? this.named;
+    this.erased = feature.erased ?? this.erased;
+    this.runs ??= feature.runs;
     this.guard ??= feature.guard;
     this.commandVerifier ??= commandVerifier;
   }

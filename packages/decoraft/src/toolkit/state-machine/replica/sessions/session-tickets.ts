@@ -28,7 +28,6 @@ export class SessionTickets {
     name: 'tickets',
     save: () => this.#save(),
     decode: (data) => this.#decode(data),
-    convertForRestore: (head) => head,
   };
 
   constructor(core: SemanticsSource) {

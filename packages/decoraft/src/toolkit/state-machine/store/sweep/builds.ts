@@ -41,7 +41,6 @@ export class IndexBuilds {
       const builds = new Map(data && decodeBuilds(data.head));
       return () => (this.#builds = builds);
     },
-    convertForRestore: (head) => head,
   };
   readonly #core: SweptGroup;
   #builds = new Map<MachineId, Build>();

@@ -46,7 +46,6 @@ export class Sweeps {
       const saved = data ? (JSON.parse(new ByteReader(data.head).text()) as [MachineId, Sweep][]) : [];
       return () => (this.running = new Map(saved));
     },
-    convertForRestore: (head) => head,
   };
   readonly #core: Core;
 

@@ -52,7 +52,6 @@ export class TableStores {
     name: 'tables',
     save: () => this.#save(),
     decode: (data, snapshot) => this.#prepareRestore(data, snapshot),
-    convertForRestore: (head) => head,
   };
   /** Set by `decoraft history replay`, which shows the rows that each command has changed. */
   beforeRowChange: RowListeners['beforeRowChange'];

@@ -1,0 +1,56 @@
+import { withTimeout } from '../../toolkit/base/index.js';
+import type { OperatorRequest } from '../../toolkit/server/index.js';
+import { OperatorService } from '../../toolkit/server/index.js';
+import { rpc } from '../../toolkit/service/index.js';
+import { type PauseProposal, Pauses } from './pauses.js';
+
+/** Below the time after which a caller repeats its request. */
+const MAX_SWITCH_WAIT_MS = 1_000;
+const timedOut = () => new Error('a member does not respond');
+
+export interface PauseState {
+  readonly name: string;
+  readonly isPaused: boolean;
+}
+
+/** Stops and continues the background work of the machines in a group. */
+export class PauseService extends OperatorService {
+  static override readonly roles = ['decoraft:admin'];
+
+  /** Lists the machines that can be paused, by name. Any member responds, from the entries that it has applied. */
+  @rpc list(): readonly PauseState[] {
+    const { names, pausable } = this.request.member.replica.get(Pauses);
+    return pausable.map((name) => ({ name, isPaused: names.includes(name) }));
+  }
+
+  /**
+   * Stops the timers, the incoming messages and the runs of a machine, until `resume`. They wait, and none is lost. The
+   * calls of clients and `sessionEnded()` continue. The parts of a split group follow a moment later.
+   *
+   * Fails with `NotFound` for an unknown machine, and with `InvalidArgument` in a part of a split group.
+   *
+   * @param machine A registered name. By default, all machines that the group runs.
+   * @returns The names of all paused machines of the group.
+   */
+  @rpc pause(machine?: string): Promise<readonly string[]> {
+    return propose(this.request, { kind: 'pauses.set', isPaused: true, machine });
+  }
+
+  /** Ends a `pause`, and returns and fails like it. If all members have a newer release, the group switches first. */
+  @rpc async resume(machine?: string): Promise<readonly string[]> {
+    const { request } = this;
+    const { ports, service } = request.group;
+    // An operator resumes right after deploying the correction, which the leader may not have noticed yet.
+    const switching = service.upgrades.trySwitch(request.leader);
+    await withTimeout(ports.clock, MAX_SWITCH_WAIT_MS, switching, timedOut).catch(() => undefined);
+    return propose(request, { kind: 'pauses.set', isPaused: false, machine });
+  }
+}
+
+function propose(request: OperatorRequest, proposal: PauseProposal): Promise<readonly string[]> {
+  request.leader.replica.features.ownership.assertRoot('pause or resume machines');
+  request.audit(
+    `an operator requests to ${proposal.isPaused ? 'pause' : 'resume'} ${proposal.machine ?? 'all machines'}`,
+  );
+  return request.propose(proposal);
+}

@@ -1,0 +1,1 @@
+export const REPAIR_SERVICE = 'decoraft.repair';

@@ -1,0 +1,48 @@
+/** What the tools that read a backup need of the other features. They do not import those: a node passes its list. */
+import type { ErasureRecord, FailedCleanup } from '../../toolkit/protocol/index.js';
+import type { Replica } from '../../toolkit/state-machine/index.js';
+import type { FeatureClass } from '../../toolkit/state-machine/replica.js';
+import type { Source } from './sources.js';
+
+export interface ToolParts {
+  /** The replicated parts of all features, because any of them may have entries in a backup. */
+  readonly features: readonly FeatureClass[];
+  /**
+   * @param other A further source of erasures.
+   * @param restoredMs The time of the restored state.
+   */
+  readonly openRepeater?: (
+    source: Source,
+    other: Source | undefined,
+    restoredMs: number,
+  ) => Promise<Repeater>;
+}
+
+/** Repeats later erasures in a restored state. */
+export interface Repeater {
+  readonly result: RestoredErasures;
+  /** Returns the erasures that a state of this time may lack. */
+  read(group: string, timeMs: number): Promise<readonly ErasureRecord[]>;
+  repeat(group: string, replica: Replica, records: readonly ErasureRecord[]): Promise<void>;
+}
+
+/** The effect of erasures on a restore. */
+export interface RestoredErasures {
+  /** The entities and runs that the backup had, and that the restore has erased again. */
+  readonly entities: number;
+  /** The part of {@link entities} whose `beforeErasure()` has failed. */
+  readonly failedCleanups: readonly FailedCleanup[];
+  /** Erasures after this time, in milliseconds since 1970, are unknown: their data is back. */
+  readonly knownUntilMs: number;
+  /** Parts of split groups with data on its way between them. Repeat all erasures since the restored moment. */
+  readonly incompleteGroups: readonly string[];
+}
+
+export async function openRepeater(
+  { openRepeater: open }: ToolParts,
+  ...[source, other, restoredMs]: Parameters<NonNullable<ToolParts['openRepeater']>>
+): Promise<Repeater> {
+  if (open) return open(source, other, restoredMs);
+  const result = { entities: 0, failedCleanups: [], knownUntilMs: restoredMs, incompleteGroups: [] };
+  return { result, read: async () => [], repeat: async () => undefined };
+}

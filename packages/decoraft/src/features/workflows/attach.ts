@@ -1,0 +1,30 @@
+import type { Feature } from '../../toolkit/server/index.js';
+import { WorkflowDashboard } from './dashboard/workflow-dashboard.js';
+import { Workflows } from './engine/feature.js';
+import { checkEarlierServiceCalls } from './services/check-services.js';
+import { QueryRouter } from './services/query-router.js';
+import { ServiceCallDuty } from './services/service-call-duty.js';
+
+/** Runs the classes that extend `Workflow`, and calls the services of their steps. */
+export const workflows: Feature = {
+  name: Workflows.feature,
+  state: Workflows,
+  checkMachines: checkEarlierServiceCalls,
+  attach(group) {
+    const { host, ports, replica, server } = group;
+    const state = replica.get(Workflows);
+    const router = new QueryRouter(host, server);
+    const serviceCalls = new ServiceCallDuty(server, ports, (query) => router.run(query));
+    replica.listen({ beforeChange: serviceCalls.noteChange });
+    group.addPart(serviceCalls);
+    return {
+      methods: [router.method],
+      findDashboard: (machine) =>
+        state.machines.has(machine.id) ? new WorkflowDashboard(replica, machine) : undefined,
+      listNotices: ({ isLeader }) => (isLeader ? state.listWithPausedRuns().map(describePausedRuns) : []),
+    };
+  },
+};
+
+const describePausedRuns = (name: string): string =>
+  `${name} has paused runs; run \`decoraft work runs list ${name} --state paused\``;

@@ -1,0 +1,6 @@
+/**
+ * Workflows in a group that is assembled by hand
+ *
+ * @module
+ */
+export { workflows } from './attach.js';
