@@ -34,7 +34,7 @@ const ATTACKED_ELSEWHERE: Record<string, [path: string, title: string]> = {
     '../../packages/decoraft/test/rpc/security.slow.test.ts',
     'are selected from hundreds of groups by a mapping',
   ],
-  "operations/erase.md: import { ClusterAdmin } from 'decoraft/server';": [
+  "operations/erase.md: import { Eraser } from 'decoraft/features/erasure';": [
     '../state-machine/erasure/erase.slow.test.ts',
     'a backend erases entities and runs',
   ],
@@ -366,7 +366,7 @@ attack(
 );
 
 attack(
-  'concepts/quotas.md: await startNode({ machines, quotas: { connections: 8 } });',
+  'reference/quotas.md: await startNode({ machines, quotas: { connections: 8 } });',
   'a user with the ID backend keeps its quotas',
   async (code) => {
     for (const call of code.split(/^(?=await )/m)) {

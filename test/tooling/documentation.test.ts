@@ -143,7 +143,7 @@ describe('the documentation', () => {
     ['settings', 'docs/reference/options.md', DEFAULT_SETTINGS, checkNodeSettings],
     ['limits', 'docs/reference/options.md', defaultLimits, checkConnectionLimits],
     ['groupLimits', 'docs/reference/options.md', DEFAULT_GROUP_LIMITS, checkGroupLimitOptions],
-    ['quotas', 'docs/concepts/quotas.md', DEFAULT_QUOTAS, (_quotas: object) => undefined],
+    ['quotas', 'docs/reference/quotas.md', DEFAULT_QUOTAS, (_quotas: object) => undefined],
   ])('lists all %s that an application may set, with their defaults', (_, path, defaults, check) => {
     const page = PAGES.get(path) ?? '';
     const wrong = Object.entries(defaults).filter(([name, value]) => {
