@@ -9,7 +9,7 @@ type Imports = Readonly<Record<string, readonly string[]>>;
 
 const BELOW_HOST = ['base', 'protocol', 'raft', 'rpc', 'state-machine', 'storage'] as const;
 
-/** The layers of `src/toolkit/`, each with those that it may import. The README shows this table. */
+/** The layers of `src/toolkit/`, each with those that it may import. docs/contributing/code-paths.md draws them. */
 const TOOLKIT: Imports = {
   base: [],
   descriptors: [],
@@ -181,6 +181,7 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   '@duckdb/node-api': ['cli'],
   '@opentelemetry/api': ['entries'],
   esbuild: ['codegen'],
+  'magic-string': ['codegen'],
   tinyglobby: ['codegen'],
   'ts-morph': ['codegen'],
   valibot: ['base', 'codegen'],

@@ -1,23 +1,17 @@
+import MagicString from 'magic-string';
 import type { ts } from 'ts-morph';
 
-interface Edit {
-  readonly start: number;
-  readonly end: number;
-  readonly text: string;
-}
-
-/** Collects changes of a source text that keep each line at its number. They must not overlap. */
+/** Changes a source text, and keeps each line at its number. The changes must not overlap. */
 export class TextEdits {
-  readonly #source: string;
-  readonly #edits: Edit[] = [];
+  readonly #text: MagicString;
 
   constructor(source: string) {
-    this.#source = source;
+    this.#text = new MagicString(source);
   }
 
   /** Texts at the same position appear in the order of their insertion. */
   insert(position: number, text: string): void {
-    this.replaceRange(position, position, text);
+    this.#text.appendLeft(position, text);
   }
 
   replace(node: ts.Node, text: string): void {
@@ -25,8 +19,9 @@ export class TextEdits {
   }
 
   replaceRange(start: number, end: number, text: string): void {
-    const lineBreaks = this.#source.slice(start, end).replaceAll(/[^\n]/g, '');
-    this.#edits.push({ start, end, text: text + lineBreaks });
+    if (start === end) return this.insert(start, text);
+    const lineBreaks = this.#text.original.slice(start, end).replaceAll(/[^\n]/g, '');
+    this.#text.update(start, end, text + lineBreaks);
   }
 
   /** @param editInside Makes the changes within the node. */
@@ -37,14 +32,6 @@ export class TextEdits {
   }
 
   apply(): string {
-    let position = 0;
-    let result = '';
-    for (const { end, start, text } of this.#edits.toSorted(
-      (one, other) => one.start - other.start || one.end - other.end,
-    )) {
-      result += this.#source.slice(position, start) + text;
-      position = end;
-    }
-    return result + this.#source.slice(position);
+    return this.#text.toString();
   }
 }
