@@ -32,11 +32,12 @@ const CHUNKS = {
   reflection: /node_modules\/reflect-metadata/,
   machines: /^entries\/(?:index|generated-server)/,
   'workflow-classes': /^entries\/workflows/,
-  membership: /^entries\/(?:membership|sharding)/,
+  membership: /^entries\/membership/,
+  sharding: /^entries\/sharding/,
   tls: /^toolkit\/rpc\/security\/client-tls/,
   certificates: /^toolkit\/rpc\/security\/certificates/,
-  loaders:
-    /^(?:features\/console\/page|toolkit\/rpc\/security\/server-tls|toolkit\/storage\/(?:directory-lock|rows\/engine))\./,
+  loaders: /^toolkit\/(?:rpc\/security\/server-tls|storage\/(?:directory-lock|rows\/engine))\./,
+  'console-loader': /^features\/console\/page\./,
   // A node that is assembled by hand only loads its own features. Each follows those that it builds on.
   parts: /^entries\/parts/,
   ...Object.fromEntries(

@@ -31,6 +31,7 @@ export const DRILLS = {
   publish: ['a release of Decoraft to a local registry', `${NODE_TEST} test/rigs/publish/main.mjs`],
   site: ['the documentation in Chromium', `npm run docs:build && ${NODE_TEST} site/site.test.mjs`],
   transfers: ['messages through splits, kills and a restore', `${TSX} test/rigs/drills/transfers.ts`],
+  without: ['the build and the demo, with a feature deleted', `${TSX} test/rigs/drills/without.ts`],
 };
 
 export const BENCHMARKS = {

@@ -40,6 +40,7 @@ const PARTS = {
     `npm run drill -- disk --every ${size(8, 1)}`,
     `npm run drill -- grow --entities ${size('2000 --rate 20', 200_000)}`,
     'npm run drill -- hosts',
+    'npm run drill -- without',
     `npm run drill -- public ${size('--seconds 20 --visitors 500', '--seconds 300')}`,
     `npm run drill -- transfers --transfers ${size(20_000, 1_000_000)}`,
   ],

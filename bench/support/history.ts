@@ -1,11 +1,11 @@
-import type { MemberAddress } from 'decoraft/internal/protocol';
 import {
   encodeProposal,
+  encodeTimestampedProposal,
   machineId,
+  type MemberAddress,
   operationId,
   type Proposal,
   type SessionId,
-  encodeTimestampedProposal,
 } from 'decoraft/internal/protocol';
 import { bootstrapLog, GroupState, MemberDirectory } from 'decoraft/internal/host';
 import { localProject } from 'decoraft/internal/project';

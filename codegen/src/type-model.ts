@@ -101,7 +101,7 @@ export interface PropertyModel {
 }
 
 /** The module or scope that provides a named type. */
-export type Origin =
+export type TypeSource =
   /** A module of the user's project; `path` is absolute. */
   | { readonly kind: 'file'; readonly path: string; readonly exportedName: string }
   /** An import specifier, kept as written. */
@@ -125,7 +125,7 @@ export interface Definition {
   readonly name: string;
   /** The namespaces around it, the outermost first. `origin` then provides that one. */
   readonly namespaces: readonly string[];
-  readonly origin: Origin;
+  readonly origin: TypeSource;
   readonly isEnum: boolean;
   /** The values of an enum, by their names. */
   readonly members?: Readonly<Record<string, string>>;

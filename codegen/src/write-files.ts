@@ -33,7 +33,11 @@ export function planFiles(
   disk: Disk,
   getImportExtension: (directory: string) => ImportExtension,
 ): Pick<GenerateResult, 'files' | 'orphans'> {
-  const run: Run = { planned: new Set(files.map(({ path }) => path)), directories, sources: disk.sources };
+  const run: Generation = {
+    planned: new Set(files.map(({ path }) => path)),
+    directories,
+    sources: disk.sources,
+  };
   const orphans = disk.existing.filter((file) =>
     file.kind === 'release' ? isUnusedApplication(file, disk, run) : isOrphan(file, run),
   );
@@ -103,7 +107,7 @@ function inlineOwnTypes({ definitions }: NamedClass, assumed: Definitions): Defi
  * registrations is an orphan.
  */
 function planIndexes(
-  { planned, directories }: Run,
+  { planned, directories }: Generation,
   kept: readonly ExistingFile[],
   orphans: readonly ExistingFile[],
   getImportExtension: (directory: string) => ImportExtension,
@@ -171,7 +175,7 @@ function getKind(path: string): ExistingFile['kind'] {
 }
 
 /** The inputs and outputs of a run, used to find orphans. */
-interface Run {
+interface Generation {
   /** Paths of the clients and operation tables to write. */
   readonly planned: ReadonlySet<string>;
   /** The output directories. */
@@ -184,14 +188,18 @@ interface Run {
  * Whether a client or table has no class any more: its source is gone, or this run writes to the same
  * directory and did not find the class. Files that other runs write elsewhere are kept.
  */
-function isOrphan(file: ExistingFile, { planned, directories, sources }: Run): boolean {
+function isOrphan(file: ExistingFile, { planned, directories, sources }: Generation): boolean {
   if (file.kind === 'index' || planned.has(file.path)) return false;
   if (directories.has(file.directory) && sources.has(file.sourcePath)) return true;
   return !existsSync(file.sourcePath);
 }
 
 /** The file of an application moves with its releases. Another run may have written one for its own output. */
-function isUnusedApplication({ directory, path }: ExistingFile, { existing }: Disk, run: Run): boolean {
+function isUnusedApplication(
+  { directory, path }: ExistingFile,
+  { existing }: Disk,
+  run: Generation,
+): boolean {
   const mayImportIt = (file: ExistingFile): boolean =>
     file.kind === 'operations' &&
     file.path.startsWith(`${dirname(directory)}/`) &&

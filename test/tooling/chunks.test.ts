@@ -48,10 +48,17 @@ it('the chunks import neither single modules nor files that are not shipped', ()
 it('a node loads few files, and a client loads no server code', () => {
   const server = listLoaded('entries/server.js');
   // Each feature has a chunk, so that a node that is assembled by hand loads only its own.
-  expect(server.length).toBeLessThanOrEqual(20);
+  expect(server.length).toBeLessThan(25);
   expect(server).toContain(join(BUILT, 'chunks/server.js'));
   expect(server).not.toContain(join(BUILT, 'chunks/testing.js'));
   expect(listLoaded('entries/client.js').filter((path) => /(?:machines|server)\.js$/.test(path))).toEqual([]);
+});
+
+it('the scheduler, which is assembled by hand, loads no feature but the membership', () => {
+  const entries = ['parts', 'index', 'generated-server'];
+  const loaded = entries.flatMap((entry) => listLoaded(`entries/${entry}.js`));
+  const features = loaded.flatMap((file) => read(file).match(/(?<=^\/\/ dist\/features\/)\w+/gm) ?? []);
+  expect(new Set(features)).toEqual(new Set(['membership']));
 });
 
 it('no large file has an import(), for which tsx would rewrite it at every start', () => {

@@ -46,10 +46,10 @@ const numbers = (last: number): readonly string[] =>
 describe('the browser bundle', () => {
   it('contains the client and no server code', () => {
     // The bundle contains only the client side of the built-in services.
-    const ofCallers = /\/dist\/service\/.*(?:client|records|table)\.js$/;
+    const ofCallers = /\/dist\/toolkit\/service\/.*(?:client|records|table)\.js$/;
     const layers = program.modules
       .filter((path) => !ofCallers.test(path))
-      .map((path) => /^packages\/(?:decoraft\/dist\/)?([^/]+)/.exec(path)?.[1] ?? '');
+      .map((path) => /^packages\/(?:decoraft\/dist\/(?:toolkit\/)?)?([^/]+)/.exec(path)?.[1] ?? '');
     expect(new Set(layers)).toEqual(new Set(['', 'base', 'client', 'entries', 'protocol', 'rpc']));
     const foreign = program.modules.filter((path) => path.includes('node_modules/'));
     expect(foreign.filter((path) => !/\/(eventemitter3|msgpackr|valibot)\//.test(path))).toEqual([]);

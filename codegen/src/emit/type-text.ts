@@ -1,7 +1,7 @@
 import { InvariantViolation, unreachable } from 'decoraft/internal/base';
 import { describeSchema } from 'decoraft/internal/protocol';
 import type { MemberModel, NamedClass } from '../model.js';
-import { isWritable, type Origin, type PropertyModel, type TypeModel } from '../type-model.js';
+import { isWritable, type TypeSource, type PropertyModel, type TypeModel } from '../type-model.js';
 import type { Imports } from './imports.js';
 import { emitLiteral, propertyName, quote } from './source-text.js';
 
@@ -129,7 +129,7 @@ export class TypeText {
     return [this.#import(outermost, origin), ...members].join('.');
   }
 
-  #import(name: string, origin: Origin): string {
+  #import(name: string, origin: TypeSource): string {
     switch (origin.kind) {
       case 'file':
         return this.#imports.type(this.#imports.getSpecifier(origin.path), origin.exportedName, name);

@@ -6,7 +6,7 @@ import { isEsModule } from './own-module.js';
 import { toValueName } from './rewriter.js';
 
 /** A variable of an own file, an export of any other module, or a namespace. */
-export interface Origin extends Omit<Import, 'specifier'> {
+export interface Binding extends Omit<Import, 'specifier'> {
   readonly target: Target;
 }
 
@@ -38,7 +38,7 @@ export class Linker {
    *
    * @param route The exports that have led here, to end cycles.
    */
-  findExport(target: Target, name: string, route: readonly string[] = []): Origin | undefined {
+  findExport(target: Target, name: string, route: readonly string[] = []): Binding | undefined {
     if (target.kind !== 'own' || name === NAMESPACE) return { target, name };
     if (name === REQUIRED) return this.findExport(target, isJson(target) ? 'default' : NAMESPACE);
     const place = `${target.name} ${name}`;
@@ -52,7 +52,11 @@ export class Linker {
     return imported && this.#follow(target, imported, [...route, place]);
   }
 
-  #follow(file: OwnFile, { members, name, specifier }: Import, route: readonly string[]): Origin | undefined {
+  #follow(
+    file: OwnFile,
+    { members, name, specifier }: Import,
+    route: readonly string[],
+  ): Binding | undefined {
     const origin = this.findExport(file.targets.get(specifier)!, name, route);
     if (!origin || !members) return origin;
     // `utils.format()` passes the namespace as `this`, through which the function may reach any other member.
@@ -60,7 +64,7 @@ export class Linker {
     return [...owners].some(mayUseThis) ? origin : { ...origin, members };
   }
 
-  #findInStars(file: OwnFile, name: string, route: readonly string[]): Origin | undefined {
+  #findInStars(file: OwnFile, name: string, route: readonly string[]): Binding | undefined {
     if (name === 'default') return undefined;
     const origins = listStars(file).flatMap((target) => this.findExport(target, name, route) ?? []);
     if (origins.length <= 1) return origins[0];
@@ -84,7 +88,7 @@ export class Linker {
   }
 
   /** Emits an expression whose property `value` is the imported value. @param outer The namespaces around it. */
-  #emit({ members, name, target }: Origin, outer: readonly Target[]): string {
+  #emit({ members, name, target }: Binding, outer: readonly Target[]): string {
     if (target.kind === 'external') {
       this.externals.add(target.name);
       const isWhole = [NAMESPACE, REQUIRED, 'default'].includes(name);

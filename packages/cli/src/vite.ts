@@ -137,10 +137,10 @@ export interface DecoraftOptions extends Omit<GenerateOptions, 'cwd'> {
 
 /** Creates the plugin. It starts when vite has resolved its configuration. */
 export function decoraft(options: DecoraftOptions = {}): DecoraftPlugin {
-  let run: Run | undefined;
+  let run: PluginState | undefined;
   /** Only a build has a release. */
   let release: number | undefined;
-  const getRun = (): Run => {
+  const getRun = (): PluginState => {
     if (!run) throw new Error('decoraft: vite has not called configResolved');
     return run;
   };
@@ -153,7 +153,7 @@ export function decoraft(options: DecoraftOptions = {}): DecoraftPlugin {
       oxc: { decorator: { legacy: true } },
       ssr: { external: ['decoraft', '@decoraft/better-auth', '@decoraft/collections'] },
     }),
-    configResolved: (config) => void (run = new Run(config, options)),
+    configResolved: (config) => void (run = new PluginState(config, options)),
     configureServer: (server) => getRun().serve(server),
     buildStart() {
       if (!getRun().isBuild) return;
@@ -183,7 +183,7 @@ interface Outcome {
 }
 
 /** State of one build or dev server. */
-class Run {
+class PluginState {
   readonly isBuild: boolean;
   readonly #config: ViteConfig;
   readonly #cwd: string;

@@ -8,8 +8,7 @@ import {
   type SessionId,
 } from 'decoraft/internal/protocol';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
-import type { Replica } from 'decoraft/internal/state-machine';
-import { defineOperations } from 'decoraft/internal/state-machine';
+import { defineOperations, type Replica } from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
 import { describe, expect, it } from 'vitest';
 import { EntityLog } from '../../state-machine/entities/entity-log.js';

@@ -81,7 +81,7 @@ function exchange(one: string, other: string): void {
 }
 
 /** Copies the sources and the built files, and links the libraries. */
-function copyRepository(directory: string): void {
+export function copyRepository(directory: string): void {
   const paths = listFiles('--cached', '--others');
   // Git ignores the compiled classes of the tests.
   const compiled = listFiles('--others', '--ignored', 'test/**/generated/*', 'test/**/release*/*');

@@ -5,12 +5,12 @@ import { localProject } from 'decoraft/internal/project';
 import { readVerdict, type VerdictProposal } from 'decoraft/internal/protocol';
 import { type Entry, toIndex } from 'decoraft/internal/raft';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
-import type { Replica } from 'decoraft/internal/state-machine';
 import {
-  type CallSupervisor,
   CacheBudget,
-  isEntities,
+  type CallSupervisor,
   getOriginal,
+  isEntities,
+  type Replica,
   runAlone,
 } from 'decoraft/internal/state-machine';
 import type { RaftService } from 'decoraft/parts';

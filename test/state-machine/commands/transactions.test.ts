@@ -8,8 +8,12 @@ import {
   type SessionId,
 } from 'decoraft/internal/protocol';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
-import type { Replica } from 'decoraft/internal/state-machine';
-import { type Applied, getOperations, type ReplicaOptions } from 'decoraft/internal/state-machine';
+import {
+  type Applied,
+  getOperations,
+  type Replica,
+  type ReplicaOptions,
+} from 'decoraft/internal/state-machine';
 import { cmd, event, StateMachine, sub } from 'decoraft';
 import { defineOperations } from 'decoraft/generated/server';
 import { deepStrictEqual } from 'node:assert';

@@ -325,7 +325,7 @@ describe('many subscriptions', () => {
     expect([...decodeSnapshotHead(expected.subarray(0, 10_000)).sections.keys()]).toEqual([
       'digest',
       'cursors',
-      'named subscriptions',
+      'export.subscriptions',
     ]);
     await cluster.during(subscribe(ledger, 'audit').delete());
     for (let left = 12; left > 0; left--) await book('later');

@@ -9,8 +9,7 @@ import {
   type SessionId,
 } from 'decoraft/internal/protocol';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
-import type { Replica } from 'decoraft/internal/state-machine';
-import { type LogEntry, type ReplicaOptions } from 'decoraft/internal/state-machine';
+import type { LogEntry, Replica, ReplicaOptions } from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
 import { FullReplica } from '../../support/replicas.js';
 import { createCall } from '../split/group-log.js';

@@ -11,12 +11,12 @@ import {
   OPERATOR_MACHINE,
 } from 'decoraft/internal/protocol';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
-import type { Replica } from 'decoraft/internal/state-machine';
 import {
   defineOperations,
   encodeImportedData,
   getDefinition,
   type LogEntry,
+  type Replica,
 } from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
 import { describe, expect, it, vi } from 'vitest';

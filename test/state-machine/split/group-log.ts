@@ -1,5 +1,5 @@
 import { type Principal, stableHash } from 'decoraft/internal/base';
-import { Split } from 'decoraft/internal/features/split';
+import { createChildSnapshot, Split } from 'decoraft/internal/features/split';
 import {
   type Call,
   encodeProposal,
@@ -13,9 +13,7 @@ import {
   SLOT_COUNT,
 } from 'decoraft/internal/protocol';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
-import type { Replica } from 'decoraft/internal/state-machine';
-import { type Applied, CacheBudget } from 'decoraft/internal/state-machine';
-import { createChildSnapshot } from 'decoraft/internal/features/split';
+import { type Applied, CacheBudget, type Replica } from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
 import { Room } from '../entities/generated/operations.js';
 import { defineMigration, listVersions } from '../../support/releases.js';

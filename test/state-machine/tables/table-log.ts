@@ -9,17 +9,16 @@ import {
   type SessionId,
 } from 'decoraft/internal/protocol';
 import type { LoggedPrincipal } from 'decoraft/internal/base';
-import { Split } from 'decoraft/internal/features/split';
+import { createChildSnapshot, Split } from 'decoraft/internal/features/split';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
-import type { Replica } from 'decoraft/internal/state-machine';
 import {
   type Applied,
   defineOperations,
   findGrowth,
   isEntities,
+  type Replica,
   type ReplicaOptions,
 } from 'decoraft/internal/state-machine';
-import { createChildSnapshot } from 'decoraft/internal/features/split';
 import { expect } from 'vitest';
 import { FullReplica, toEntry } from '../../support/replicas.js';
 import { createCall } from '../split/group-log.js';

@@ -7,7 +7,7 @@ import {
   type TypeNode,
   type Symbol as TypeScriptSymbol,
 } from 'ts-morph';
-import type { Definition, Origin } from '../../type-model.js';
+import type { Definition, TypeSource } from '../../type-model.js';
 
 /** The entry points with the base classes and the decorators. */
 export const CLASS_ENTRIES: ReadonlySet<string> = new Set(['decoraft', 'decoraft/workflows']);
@@ -109,7 +109,7 @@ export class Origins {
     return { origin: outer.origin, namespaces: [...outer.namespaces, getDeclaredName(namespace)] };
   }
 
-  #findOwn(symbol: TypeScriptSymbol, users: readonly SourceFile[]): Origin {
+  #findOwn(symbol: TypeScriptSymbol, users: readonly SourceFile[]): TypeSource {
     for (const user of users) {
       const found = this.#getPackageImports(user).get(symbol.compilerSymbol);
       if (found) return { kind: 'package', ...found };

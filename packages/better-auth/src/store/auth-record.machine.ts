@@ -6,7 +6,7 @@ import { type Condition, type Fields, getId, matches, type Model, type Reference
 const USER_PREFIX = 'user/';
 
 /** A field that refers to another record, whose key is `parent`. */
-export interface Link {
+export interface ParentLink {
   field: string;
   parent: string;
   onDelete: Reference['onDelete'];
@@ -20,7 +20,7 @@ export class AuthRecord extends StateMachine {
   private model = '';
   /** Without the fields that are `null`. */
   private fields: Fields = {};
-  private links: Link[] = [];
+  private links: ParentLink[] = [];
   private createdMs = 0;
   private expiry: TimerId | undefined = undefined;
 
@@ -45,7 +45,7 @@ export class AuthRecord extends StateMachine {
   }
 
   /** Replaces all fields. */
-  @cmd({ internal: true }) save(model: Model, fields: Fields, links: Link[]): void {
+  @cmd({ internal: true }) save(model: Model, fields: Fields, links: ParentLink[]): void {
     this.model = model.name;
     this.createdMs ||= this.context.time;
     this.links = links;
@@ -97,7 +97,7 @@ export class AuthRecord extends StateMachine {
       this.sendEach(AuthRecord, { index: 'byParent', prefix: [this.key, 'clear'] }).unlink(this.key);
   }
 
-  private hasChildren(onDelete: Link['onDelete']): boolean {
+  private hasChildren(onDelete: ParentLink['onDelete']): boolean {
     return ref.asSystem(AuthRecord).byParent({ prefix: [this.key, onDelete], limit: 1 }).items.length > 0;
   }
 

@@ -1,6 +1,6 @@
 /** Checks unique values and foreign keys against the index of all values, which also covers older records. */
 import { ref } from 'decoraft';
-import { AuthRecord, type Link } from './auth-record.machine.js';
+import { AuthRecord, type ParentLink } from './auth-record.machine.js';
 import { listValueKeys, toRecordKey, type ValueKey } from './keys.js';
 import { MAX_RECORD_LENGTH } from './limits.js';
 import { type Fields, type Model, toPlain } from './records.js';
@@ -26,7 +26,7 @@ export function checkUnique({ name, unique }: Model, before: Fields, after: Fiel
 }
 
 /** Finds the records that `after` refers to. Throws if a changed field refers to none. */
-export function resolveLinks({ name, references }: Model, before: Fields, after: Fields): Link[] {
+export function resolveLinks({ name, references }: Model, before: Fields, after: Fields): ParentLink[] {
   return references.flatMap(({ field, onDelete, parentField, parentModel }) => {
     const value = toPlain(after[field]);
     if (value === null) return [];

@@ -13,6 +13,7 @@ import { formatNumber } from '../output.js';
 import { defineClusterCommand, type Invocation } from './cluster-command.js';
 import { qualify, useAdmin } from './groups.js';
 import { resolveArgument } from '../paths.js';
+import { describeFailedCleanups } from './failed-cleanups.js';
 
 export const eraseCommand = defineClusterCommand({
   description:
@@ -118,13 +119,6 @@ function describeData(verb: string, report: DataReport): readonly string[] {
 
 function describeSharedMessages(count: number): string {
   return `Messages and dead letters that stay, because other receivers need them: ${formatNumber(count)}. See \`decoraft work messages\`.`;
-}
-
-export function describeFailedCleanups(failures: ErasureReport['failedCleanups']): readonly string[] {
-  if (failures.length === 0) return [];
-  const title =
-    'These entities are erased, but their beforeErasure() has failed. Release what they held by hand:';
-  return ['', title, ...failures.map((one) => escapeControls(`  ${formatLocation(one)}: ${one.error}`))];
 }
 
 const formatLocation = ({ group, key, machine }: DataLocation): string => qualify(group, `${machine}/${key}`);

@@ -12,7 +12,7 @@ export type NodeMessage =
   | { readonly kind: 'accepted' }
   | { readonly kind: 'refused'; readonly reason: string };
 
-interface Link {
+interface NodeConnection {
   /** The main file of the node's process. */
   readonly entry: string;
   /** Each receives one response, or `undefined` if the node has exited. */
@@ -36,7 +36,7 @@ export class DevLinks {
   readonly preload = new URL('preload.js', import.meta.url);
   readonly #directory = mkdtempSync(join(getParentDirectory(), 'decoraft-dev-'));
   readonly #server = createServer((socket) => this.#accept(socket));
-  readonly #links = new Map<Socket, Link>();
+  readonly #links = new Map<Socket, NodeConnection>();
   /** For a node that starts later than the others. */
   #drafts: CurrentDrafts | undefined;
   #hasLostNode = false;
@@ -87,7 +87,7 @@ export class DevLinks {
   }
 
   #accept(socket: Socket): void {
-    const pending: Link['pending'] = [];
+    const pending: NodeConnection['pending'] = [];
     // The event `close` follows each error.
     socket.on('error', () => undefined);
     const lines = createInterface(socket).on('error', () => undefined);

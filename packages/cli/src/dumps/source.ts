@@ -1,8 +1,7 @@
 /** The origin of the data of `dump`, `sql` and a dry run of `import`: a running cluster, or a backup. */
 import type { Command } from 'commander';
 import type { CopyOptions } from 'decoraft/internal/features/dump';
-import { hasErasures } from 'decoraft/internal/features/erasure';
-import { openSource } from 'decoraft/internal/features/replay';
+import { hasErasures, openSource } from 'decoraft/internal/features/replay';
 import { takeBackup } from 'decoraft/server';
 import { createAddressesOption, parseAddressList } from '../cluster/cluster-command.js';
 import { parseText, UsageError } from '../command.js';

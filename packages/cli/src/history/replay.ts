@@ -1,7 +1,5 @@
 import { escapeControls } from 'decoraft/internal/base';
 import { Option } from 'commander';
-import { hasErasures } from 'decoraft/internal/features/erasure';
-import type { Span } from 'decoraft/internal/features/repair';
 import {
   compareKeys,
   DEFAULT_GROUP,
@@ -15,17 +13,19 @@ import {
 import {
   type Chain,
   findStart,
-  openSource,
   formatTime,
+  hasErasures,
+  openSource,
   type Replay,
   type ReplayedCommand,
+  type Span,
 } from 'decoraft/internal/features/replay';
 import type { Program } from 'decoraft/internal/node';
 import { formatValue, selectChoice, toCall } from '../cluster/machines.js';
 import { EXIT, type ExitCode, parseText } from '../command.js';
 import { formatCount, formatNumber } from '../output.js';
 import { createAppLoader, loadApp } from './app.js';
-import { findVictims, type VictimFlags } from './repair/find-victims.js';
+import { addVictimOptions, asksForVictims, findVictims } from './repair/find-victims.js';
 import { findDifference } from './compare-builds.js';
 import {
   addSelection,
@@ -36,10 +36,11 @@ import {
   UNCOMPARED_RESULTS,
   withReplay,
 } from './history-command.js';
-import { findSpans } from './spans.js';
+import { findSpans, type SpanFlags } from './spans.js';
 import { formatInline, recordChanges, shorten } from './state-changes.js';
 
-interface ReplayFlags extends VictimFlags {
+interface ReplayFlags extends SpanFlags {
+  readonly json?: true;
   readonly grep?: string;
   readonly who?: string;
   readonly check?: true;
@@ -47,9 +48,7 @@ interface ReplayFlags extends VictimFlags {
   readonly against?: string;
 }
 
-type Run = Invocation<ReplayFlags> & { readonly program: Program };
-
-const OTHER_TASKS = ['grep', 'who', 'show', 'get', 'check', 'against'];
+type ReplayTask = Invocation<ReplayFlags> & { readonly program: Program };
 
 /** `decoraft history replay`: runs a history through the user's classes. */
 export const replayCommand = defineHistoryCommand<ReplayFlags>({
@@ -58,7 +57,7 @@ export const replayCommand = defineHistoryCommand<ReplayFlags>({
     'commands with index, time, caller, arguments and result, unless an option selects another task. Ends at ' +
     'the latest state, or where --at or --before says. --group selects one group with all its parts.\n\n' +
     'To debug a command: node --inspect-brk node_modules/decoraft/dist/entries/bin.js history replay SOURCE --show INDEX',
-  define: (command) =>
+  define(command) {
     addSelection(command)
       .option(
         '--from <index|time|release>',
@@ -107,27 +106,13 @@ export const replayCommand = defineHistoryCommand<ReplayFlags>({
         )
           .argParser(parseText)
           .conflicts(['grep', 'who', 'json']),
-      )
-      .addOption(
-        new Option(
-          '--candidate [name@release...]',
-          'List the keys for which this release would have given another state or result. The name is that of an application or a machine. Without a number, the newest code of the build; without a name, of all machines.',
-        ).conflicts(OTHER_TASKS),
-      )
-      .addOption(
-        new Option(
-          '--keys <machine/key...>',
-          'Only these keys, or with @FILE those of a plan. Without --candidate, compare their latest state with that of --at or --before.',
-        ).conflicts(OTHER_TASKS),
-      )
-      .addOption(
-        new Option('--save <file>', 'Write that list as a plan for `decoraft history repair`.')
-          .argParser(parseText)
-          .conflicts(OTHER_TASKS),
-      ),
+      );
+    addVictimOptions(command);
+    return command;
+  },
   async run(invocation) {
     const { options, terminal } = invocation;
-    if (options.candidate ?? options.keys ?? options.save) return findVictims(invocation);
+    if (asksForVictims(options)) return findVictims(invocation);
     const getProgram = createAppLoader(options.app, terminal.cwd, invocation.signal);
     const spans = await findSpans(invocation, getProgram);
     await warnOfErasures(invocation, spans);
@@ -145,7 +130,7 @@ export const replayCommand = defineHistoryCommand<ReplayFlags>({
 
 /** A replay must run every entry as it was, so it cannot leave erased data out. */
 async function warnOfErasures(
-  { from, signal, terminal }: Omit<Run, 'program'>,
+  { from, signal, terminal }: Omit<ReplayTask, 'program'>,
   spans: readonly Span[],
 ): Promise<void> {
   const source = await openSource(from, { signal });
@@ -181,7 +166,7 @@ function describeSpan({ after, chain, last }: Span): string {
   return `${entries} of group ${chain.group}`;
 }
 
-async function list(run: Run, spans: readonly Span[]): Promise<void> {
+async function list(run: ReplayTask, spans: readonly Span[]): Promise<void> {
   const { options, program, terminal } = run;
   const wanted = options.grep?.toLowerCase() ?? '';
   const children: { readonly group: string }[] = [];
@@ -253,7 +238,7 @@ function formatCommand(command: ReplayedCommand, cut: (text: string) => string =
   return escapeControls(`${index}  ${formatTime(time)}  ${caller}  ${name}(${cut(args)})${cut(end)}`);
 }
 
-function show(run: Run, chain: Chain, index: number): Promise<void> {
+function show(run: ReplayTask, chain: Chain, index: number): Promise<void> {
   const { print } = run.terminal;
   if (index > chain.end.index)
     throw new Error(`entry ${index} is not in the history; choose one up to ${chain.end.index}`);
@@ -276,7 +261,7 @@ function show(run: Run, chain: Chain, index: number): Promise<void> {
 
 /** Continues in the part that holds the key, and lists keys in all parts. */
 async function get(
-  run: Run,
+  run: ReplayTask,
   spans: readonly Span[],
   group: string,
   query: readonly string[],
@@ -312,7 +297,7 @@ async function get(
   return all.length === 1 ? all[0] : (all.flat() as string[]).toSorted(compareKeys).slice(0, MAX_LISTED_KEYS);
 }
 
-async function check(run: Run, spans: readonly Span[]): Promise<void> {
+async function check(run: ReplayTask, spans: readonly Span[]): Promise<void> {
   let total = 0;
   for (const span of spans) {
     const { after, chain, last } = span;
@@ -332,7 +317,7 @@ async function check(run: Run, spans: readonly Span[]): Promise<void> {
     );
 }
 
-async function compareBuilds(run: Run, spans: readonly Span[], against: string): Promise<ExitCode> {
+async function compareBuilds(run: ReplayTask, spans: readonly Span[], against: string): Promise<ExitCode> {
   const { cwd, print } = run.terminal;
   const other = await loadApp(against, cwd, run.signal);
   for (const span of spans) {

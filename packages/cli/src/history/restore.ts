@@ -1,14 +1,14 @@
-import { hasErasures } from 'decoraft/internal/features/erasure';
 import { DEFAULT_GROUP } from 'decoraft/internal/protocol';
 import {
   formatTime,
+  hasErasures,
   openSource,
   readHead,
   type Selection,
   type Source,
 } from 'decoraft/internal/features/replay';
 import { restoreBackup, type RestoreResult } from 'decoraft/server';
-import { describeFailedCleanups } from '../cluster/erase.js';
+import { describeFailedCleanups } from '../cluster/failed-cleanups.js';
 import { parseAddress, parseText } from '../command.js';
 import { formatNumber, formatTable } from '../output.js';
 import { loadApp } from './app.js';

@@ -1,4 +1,3 @@
-import type { Span } from 'decoraft/internal/features/repair';
 import { DEFAULT_GROUP, getRootGroup } from 'decoraft/internal/protocol';
 import {
   findChain,
@@ -9,6 +8,7 @@ import {
   openSource,
   selectAll,
   type Selection,
+  type Span,
 } from 'decoraft/internal/features/replay';
 import type { Program } from 'decoraft/internal/node';
 import { type Invocation, withReplay } from './history-command.js';

@@ -19,6 +19,9 @@ export function listFeatures(backupOptions?: BackupOptions): readonly Feature[] 
 /** Their replicated parts, for a replica outside of a node. */
 export const FEATURE_STATES: readonly FeatureClass[] = listFeatures().flatMap(({ state }) => state ?? []);
 
+/** Their work in a `testMachine`. */
+export const LEADER_WORK = listFeatures().flatMap(({ inTests }) => inTests ?? []);
+
 export const TOOL_PARTS: ToolParts = {
   features: FEATURE_STATES,
   openRepeater: (...sources) => ErasureRepeater.open(...sources),

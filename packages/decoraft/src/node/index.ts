@@ -15,7 +15,7 @@
  */
 export { assembleNode, type DecoraftNode } from './assemble-node.js';
 export { offerDrafts } from './drafts.js';
-export { FEATURE_STATES } from './features.js';
+export { FEATURE_STATES, LEADER_WORK, listFeatures } from './features.js';
 export {
   forceNewCluster,
   inspectNode,

@@ -10,8 +10,7 @@ import { testProject } from '../toolkit/project/index.js';
 import { resolveSettings } from '../toolkit/host/index.js';
 import { FEATURE_STATES } from '../node/index.js';
 import { checkConnectionLimits, decodeValue, encodeValue } from '../toolkit/rpc/index.js';
-import type { StateMachine } from '../toolkit/state-machine/index.js';
-import { isEntities, Replica } from '../toolkit/state-machine/index.js';
+import { isEntities, Replica, type StateMachine } from '../toolkit/state-machine/index.js';
 import { FAULT_KINDS } from './faults/schedule.js';
 import type { Deployment, Machines, SimulationOptions } from './options.js';
 

@@ -8,8 +8,7 @@ import {
   type Principal,
   toPrincipal,
 } from '../toolkit/base/index.js';
-import { type Workflow, Workflows } from '../features/workflows/index.js';
-import { FEATURE_STATES } from '../node/index.js';
+import { FEATURE_STATES, LEADER_WORK } from '../node/index.js';
 import {
   checkArguments,
   encodeProposal,
@@ -29,6 +28,7 @@ import {
 import { testProject } from '../toolkit/project/index.js';
 import { decodeValue, encodeValue, type Service } from '../toolkit/rpc/index.js';
 import { AuthenticatedCaller, stderrLogger } from '../toolkit/rpc/server/index.js';
+import type { LeaderWork } from '../toolkit/server/index.js';
 import {
   type Bug,
   type EventSource,
@@ -42,7 +42,6 @@ import {
   selectEvent,
   type StateMachine,
 } from '../toolkit/state-machine/index.js';
-import { TestServices } from './test-services.js';
 
 type Machines = InstancesOrFactories<StateMachine>;
 
@@ -152,7 +151,7 @@ type TestOperations<Machine extends StateMachine> = {
   readonly [
     Name in Exclude<
       keyof Machine,
-      keyof StateMachine | (Machine extends Workflow ? 'run' : never)
+      keyof StateMachine | (Machine extends { $resume: unknown } ? 'run' : never)
     > as Machine[Name] extends AnyFunction ? Name : never
   ]: TestOperation<Machine[Name]>;
 };
@@ -217,7 +216,7 @@ class MachineDriver implements TestMachineControls {
   readonly $receivers: Record<string, object> = {};
   readonly #replica: Replica;
   readonly #name: string;
-  readonly #services: TestServices;
+  readonly #leaderWork: readonly LeaderWork[];
   /** Encoded values by subscription key. */
   readonly #events = new Map<string, Uint8Array[]>();
   #timeMs: number;
@@ -240,7 +239,6 @@ class MachineDriver implements TestMachineControls {
         project: testProject,
         features: FEATURE_STATES,
         onBug: (bug) => this.#bugs.push(bug),
-        beforeChange: (id, key) => this.#services.caller.noteChange(id, key),
         onCounter: (message) => (this.#defect ??= new DecoraftError('Internal', message)),
       },
     );
@@ -248,11 +246,13 @@ class MachineDriver implements TestMachineControls {
     const { [name]: _replaced, ...others } = receivers;
     for (const entry of Object.entries(createInstances(others))) this.#replica.register(...entry);
     this.#name = name;
-    this.#services = new TestServices(createInstances(services), {
-      workflows: this.#replica.get(Workflows),
+    const group = {
+      replica: this.#replica,
+      services: createInstances(services),
       getTimeMs: () => this.#timeMs,
-      apply: (proposal, caller) => this.#showBugs(() => this.#append(proposal, caller)),
-    });
+      apply: (proposal: Proposal, caller?: Principal) => this.#showBugs(() => this.#append(proposal, caller)),
+    };
+    this.#leaderWork = LEADER_WORK.map((Work) => new Work(group));
     this.#recordEvents();
     this.#apply(this.#replica.upgrades.createFirstProposal());
     this.#principal = principal && toPrincipal(principal);
@@ -326,8 +326,8 @@ class MachineDriver implements TestMachineControls {
   async $advanceAsync(durationMs = 0): Promise<void> {
     const untilMs = this.#timeMs + checkDuration(durationMs);
     for (;;) {
-      await this.#services.settle();
-      const dueMs = Math.min(this.#replica.nextDueMs, this.#services.nextDueMs);
+      for (const work of this.#leaderWork) await work.settle();
+      const dueMs = Math.min(this.#replica.nextDueMs, ...this.#leaderWork.map(({ nextDueMs }) => nextDueMs));
       if (dueMs > untilMs) break;
       this.#timeMs = Math.max(this.#timeMs, dueMs);
       this.#runDueWork();

@@ -1,7 +1,6 @@
 import type { Logger, Random } from '../toolkit/base/index.js';
 import { SimulatedNetwork } from './network.js';
-import type { MachineClock, Randomness } from './scheduler.js';
-import { type EventOwner, Scheduler } from './scheduler.js';
+import { type EventOwner, type MachineClock, type Randomness, Scheduler } from './scheduler.js';
 import { replaceGlobals, SimulatedProcess } from './simulated-process.js';
 
 export interface NewProcess {

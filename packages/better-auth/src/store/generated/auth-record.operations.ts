@@ -10,13 +10,13 @@ export const AuthRecord: typeof Source = defineOperations(Source, TABLE, {
     fields: {
       model: 'string',
       fields: 'Fields',
-      links: 'Link[]',
+      links: 'ParentLink[]',
       createdMs: 'number',
       expiry: 'number | undefined',
     },
     types: {
       Fields: 'Record<string, Value>',
-      Link: "{ field: string; parent: string; onDelete: 'cascade' | 'clear' | 'refuse' }",
+      ParentLink: "{ field: string; parent: string; onDelete: 'cascade' | 'clear' | 'refuse' }",
       Value: 'string | number | boolean | Date | Secret | null',
     },
   },
@@ -45,7 +45,7 @@ export const AuthRecord: typeof Source = defineOperations(Source, TABLE, {
   ],
   isBuiltIn: true,
   sources: {
-    '../auth-record.machine.ts': 'd932da77',
+    '../auth-record.machine.ts': '563204a8',
     '../keys.ts': 'e8a81bfc',
     '../records.ts': '0767fa58',
   },

@@ -5,10 +5,14 @@ import type { Secret } from 'decoraft';
 export type AuthRecordState1 = {
   model: string;
   fields: AuthRecordState1_Fields;
-  links: AuthRecordState1_Link[];
+  links: AuthRecordState1_ParentLink[];
   createdMs: number;
   expiry: number | undefined;
 };
 type AuthRecordState1_Fields = { [key: string]: AuthRecordState1_Value };
-type AuthRecordState1_Link = { field: string; parent: string; onDelete: 'cascade' | 'clear' | 'refuse' };
+type AuthRecordState1_ParentLink = {
+  field: string;
+  parent: string;
+  onDelete: 'cascade' | 'clear' | 'refuse';
+};
 type AuthRecordState1_Value = string | number | boolean | Date | Secret | null;

@@ -17,7 +17,7 @@ qry byParent($range: { prefix?: string | number | boolean | (string | number | b
   next?: string }
 qry read(): Fields
 qry readWithoutSecrets(): Fields
-internal cmd save(model: Model, fields: Fields, links: Link[]): void
+internal cmd save(model: Model, fields: Fields, links: ParentLink[]): void
 internal cmd remove(): void
 internal cmd removeIf(where: Condition[]): void
 internal cmd unlink(parent: string): void
@@ -25,9 +25,9 @@ type Condition = { field: string; operator: "in" | "not_in" | "lt" | "lte" | "gt
   "starts_with" | "ends_with"; values: Value[]; isAlternative?: boolean; ignoresCase?: boolean }
 type Fields = Record<string, Value>
 type KeyPart = string | number | boolean | null
-type Link = { field: string; parent: string; onDelete: "cascade" | "clear" | "refuse" }
 type Model = { name: string; unique: string[][]; references: Reference[]; expiry?: { field: string;
   keepMs: number } | undefined }
+type ParentLink = { field: string; parent: string; onDelete: "cascade" | "clear" | "refuse" }
 type Reference = { field: string; parentModel: string; parentField: string; onDelete: "cascade" | "clear" |
   "refuse" }
 type Value = string | number | boolean | Date | Secret | null

@@ -34,7 +34,7 @@ export const AuthStore: typeof Source = defineOperations(Source, TABLE, {
   isBuiltIn: true,
   sources: {
     '../auth-store.machine.ts': '0a592606',
-    '../constraints.ts': '8a543f31',
+    '../constraints.ts': 'd233748f',
     '../keys.ts': 'e8a81bfc',
     '../limits.ts': '159becc8',
     '../plan.ts': '0a25e5fe',

@@ -1,9 +1,10 @@
 /** `decoraft history replay --candidate` and `--keys`. */
+import { type Command, Option } from 'commander';
 import type { CorrectedReplay } from 'decoraft/internal/features/repair';
 import { compareKeys, getRootGroup, isChildGroup, toJson } from 'decoraft/internal/protocol';
 import type { Chain } from 'decoraft/internal/features/replay';
 import type { Program } from 'decoraft/internal/node';
-import { EXIT, type ExitCode, UsageError } from '../../command.js';
+import { EXIT, type ExitCode, parseText, UsageError } from '../../command.js';
 import { formatCount, formatNumber } from '../../output.js';
 import { createAppLoader } from '../app.js';
 import { type Invocation, parseRelease } from '../history-command.js';
@@ -12,7 +13,7 @@ import { type PlannedGroup, readPlan, type Victim, writePlan } from './plan.js';
 import { formatVictims, toRecord, toVictim } from './victims.js';
 import { resolveArgument } from '../../paths.js';
 
-export interface VictimFlags extends SpanFlags {
+interface VictimFlags extends SpanFlags {
   readonly candidate?: true | readonly string[];
   readonly keys?: readonly string[];
   readonly save?: string;
@@ -25,6 +26,32 @@ interface Search {
   readonly candidate: readonly string[] | undefined;
   readonly keys: ReadonlySet<string> | undefined;
 }
+
+const OTHER_TASKS = ['grep', 'who', 'show', 'get', 'check', 'against'];
+
+export function addVictimOptions(command: Command): void {
+  command
+    .addOption(
+      new Option(
+        '--candidate [name@release...]',
+        'List the keys for which this release would have given another state or result. The name is that of an application or a machine. Without a number, the newest code of the build; without a name, of all machines.',
+      ).conflicts(OTHER_TASKS),
+    )
+    .addOption(
+      new Option(
+        '--keys <machine/key...>',
+        'Only these keys, or with @FILE those of a plan. Without --candidate, compare their latest state with that of --at or --before.',
+      ).conflicts(OTHER_TASKS),
+    )
+    .addOption(
+      new Option('--save <file>', 'Write that list as a plan for `decoraft history repair`.')
+        .argParser(parseText)
+        .conflicts(OTHER_TASKS),
+    );
+}
+
+export const asksForVictims = ({ candidate, keys, save }: VictimFlags): boolean =>
+  (candidate ?? keys ?? save) !== undefined;
 
 /** Exits with 1 if a key differs, unless the list is saved: a rehearsal in CI must fail then. */
 export async function findVictims(invocation: Invocation<VictimFlags>): Promise<ExitCode> {

@@ -1,5 +1,5 @@
 import { decodeProposal } from 'decoraft/internal/protocol';
-import type { Chain } from 'decoraft/internal/features/replay';
+import type { Chain, Span } from 'decoraft/internal/features/replay';
 import { hostname, userInfo } from 'node:os';
 import { isDeepStrictEqual } from 'node:util';
 import {
@@ -9,7 +9,6 @@ import {
   type RepairClient,
   type RepairProposal,
   type RepairResult,
-  type Span,
 } from 'decoraft/internal/features/repair';
 import { loadApp } from '../app.js';
 import type { Invocation } from '../history-command.js';

@@ -12,8 +12,7 @@ import {
 } from '../../toolkit/protocol/index.js';
 import { decodeValue, encodeValue } from '../../toolkit/rpc/index.js';
 import type { RpcServer } from '../../toolkit/rpc/server/index.js';
-import type { GroupStatus } from '../../toolkit/server/index.js';
-import { findProblems } from '../../toolkit/server/index.js';
+import { findProblems, type GroupStatus } from '../../toolkit/server/index.js';
 import { rpc, RpcService } from '../../toolkit/service/index.js';
 import { getApplication, groupByApplication, type Replica } from '../../toolkit/state-machine/index.js';
 import { GroupBackup } from '../backup/index.js';

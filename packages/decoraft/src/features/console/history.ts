@@ -8,8 +8,12 @@ import {
 } from '../../toolkit/protocol/index.js';
 import { decodeValue, encodeValue } from '../../toolkit/rpc/index.js';
 import type { Feature } from '../../toolkit/server/index.js';
-import type { Replica } from '../../toolkit/state-machine/index.js';
-import { type CallTable, type CommandPosition, decodeCall } from '../../toolkit/state-machine/index.js';
+import {
+  type CallTable,
+  type CommandPosition,
+  decodeCall,
+  type Replica,
+} from '../../toolkit/state-machine/index.js';
 import type { CallRecord, CommandRecord } from './records.js';
 
 const MAX_COMMANDS = 500;

@@ -5,16 +5,15 @@ import { createUnreachableError } from '../../toolkit/host/index.js';
 import { PLACEMENT_NAME } from '../placement/index.js';
 import { getNodeName } from '../../toolkit/protocol/index.js';
 import { isLoopback } from '../../toolkit/rpc/index.js';
-import type { RpcServer } from '../../toolkit/rpc/server/index.js';
 import {
   createToken,
   type HttpRequest,
   type HttpResponse,
   isLocalRequest,
+  type RpcServer,
   type SecurityOptions,
 } from '../../toolkit/rpc/server/index.js';
-import type { RaftService } from '../../toolkit/server/index.js';
-import { splitAddress } from '../../toolkit/server/index.js';
+import { type RaftService, splitAddress } from '../../toolkit/server/index.js';
 import { ConsoleService } from './console.service.js';
 import { loadPage } from './page.js';
 import { CONSOLE_SERVICE } from './records.js';

@@ -22,7 +22,7 @@ import {
   type Replica,
 } from '../../toolkit/state-machine/index.js';
 import { findTable } from '../placement/index.js';
-import { type NodeCode } from '../replay/index.js';
+import type { NodeCode } from '../replay/index.js';
 import { ClusterCopy, type CopyOptions } from './cluster-copy.js';
 import { Layout } from './layout.js';
 import {

@@ -9,7 +9,7 @@ import {
   getRootGroup,
 } from '../../toolkit/protocol/index.js';
 import type { Replica } from '../../toolkit/state-machine/index.js';
-import { createLocalSupervisor, getEnd, type Repeater, type Source } from '../replay/index.js';
+import { createLocalSupervisor, getEnd, hasErasures, type Repeater, type Source } from '../replay/index.js';
 import { Split } from '../split/index.js';
 import type { CleanupFailures } from './cleanup.js';
 import { Erasures } from './feature.js';
@@ -107,12 +107,6 @@ function erase(group: string, replica: Replica, targets: ErasureTargets): Cleanu
   let step = work.next();
   while (!step.done) step = work.next();
   return step.value;
-}
-
-/** Whether a source has recorded an erasure at or after a time. */
-export async function hasErasures(source: Source, group: string, fromMs: number): Promise<boolean> {
-  const times = (await source.openErasures?.(group).listTimes()) ?? [];
-  return times.some((timeMs) => timeMs >= fromMs);
 }
 
 /** Searches the whole state, and notes each identifier in it that has one of the fingerprints. */

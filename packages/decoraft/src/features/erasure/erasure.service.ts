@@ -9,8 +9,7 @@ import {
   type MachineId,
   MAX_ERASED_ENTITIES,
 } from '../../toolkit/protocol/index.js';
-import type { OperatorRequest } from '../../toolkit/server/index.js';
-import { OperatorService, ServerGroups } from '../../toolkit/server/index.js';
+import { type OperatorRequest, OperatorService, ServerGroups } from '../../toolkit/server/index.js';
 import { rpc } from '../../toolkit/service/index.js';
 import type { Replica } from '../../toolkit/state-machine/index.js';
 import { GroupBackup } from '../backup/index.js';

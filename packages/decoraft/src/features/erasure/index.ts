@@ -21,7 +21,7 @@
  */
 export { erasure } from './attach.js';
 export type { CleanupFailures } from './cleanup.js';
-export { ErasureRepeater, hasErasures } from './erase-again.js';
+export { ErasureRepeater } from './erase-again.js';
 export { Eraser } from './eraser.js';
 export {
   exportEntity,

@@ -1,6 +1,5 @@
 import { SUBSCRIPTIONS_NAME } from '../../toolkit/protocol/index.js';
-import type { GroupStatus } from '../../toolkit/server/index.js';
-import { type Feature, type Metrics } from '../../toolkit/server/index.js';
+import type { Feature, GroupStatus, Metrics } from '../../toolkit/server/index.js';
 import { SubscriptionsMachine } from './named-calls.js';
 import { NamedSubscriptions } from './named-subscriptions.js';
 

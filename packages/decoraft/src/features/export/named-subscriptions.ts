@@ -34,10 +34,10 @@ import {
   getEventPrefix,
   parseEventPrefix,
 } from '../../toolkit/state-machine/replica/events/event-keys.js';
-import {
-  type EventSink,
-  type NewEvent,
-  type SinkTopics,
+import type {
+  EventSink,
+  NewEvent,
+  SinkTopics,
 } from '../../toolkit/state-machine/replica/events/event-sink.js';
 import type { PublishedEvent } from '../../toolkit/state-machine/replica/events/topic.js';
 import type { ActivatedOperations } from '../../toolkit/state-machine/replica/machines/machine-versions.js';

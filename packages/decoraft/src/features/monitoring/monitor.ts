@@ -1,6 +1,5 @@
 import { createHash, timingSafeEqual } from 'node:crypto';
-import type { DecoraftError } from '../../toolkit/base/index.js';
-import { describeWait, sleep } from '../../toolkit/base/index.js';
+import { type DecoraftError, describeWait, sleep } from '../../toolkit/base/index.js';
 import { DEFAULT_GROUP, describeUndecided } from '../../toolkit/protocol/index.js';
 import type { HttpRequest, HttpResponse, RpcServer } from '../../toolkit/rpc/server/index.js';
 import type { Health } from '../../toolkit/service/standard/index.js';

@@ -1,6 +1,5 @@
 import { withTimeout } from '../../toolkit/base/index.js';
-import type { OperatorRequest } from '../../toolkit/server/index.js';
-import { OperatorService } from '../../toolkit/server/index.js';
+import { type OperatorRequest, OperatorService } from '../../toolkit/server/index.js';
 import { rpc } from '../../toolkit/service/index.js';
 import { type PauseProposal, Pauses } from './pauses.js';
 

@@ -9,6 +9,7 @@ import {
   Replay,
   type ReplayOptions,
   type ReplayProgress,
+  type Span,
 } from '../replay/index.js';
 import { Split } from '../split/index.js';
 import { Candidate, type CandidateOptions, type KeyDifference } from './candidate.js';
@@ -16,13 +17,6 @@ import { Repairs } from './feature.js';
 import { cloneMachine } from './shadow.js';
 
 const KEYS_PER_TURN = 1_000;
-
-/** The entries of a chain after the index `after`, up to `last`. */
-export interface Span {
-  readonly chain: Chain;
-  readonly after: number;
-  readonly last: number;
-}
 
 export interface CorrectedReplayOptions extends CandidateOptions, Pick<ReplayOptions, 'signal'> {
   /** The chain of a group that is not the child of a split. */

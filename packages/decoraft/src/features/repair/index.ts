@@ -33,12 +33,7 @@ export {
   type KeyDifference,
   type OutputDifference,
 } from './candidate.js';
-export {
-  type CandidateCode,
-  CorrectedReplay,
-  type CorrectedReplayOptions,
-  type Span,
-} from './corrected-replay.js';
+export { type CandidateCode, CorrectedReplay, type CorrectedReplayOptions } from './corrected-replay.js';
 export { Repairs } from './feature.js';
 export {
   type LinkedRepairProposal,

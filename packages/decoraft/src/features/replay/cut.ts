@@ -11,7 +11,7 @@
  */
 import { DecoraftError } from '../../toolkit/base/index.js';
 import { DEFAULT_GROUP, isChildGroup } from '../../toolkit/protocol/index.js';
-import type { Link } from '../split/index.js';
+import type { NeighbourLink } from '../split/index.js';
 import { formatTime, type Position } from './history.js';
 
 /** The relations of a group to other groups, after one entry. */
@@ -21,7 +21,7 @@ export interface Relations {
   /** False for a child until its parent has handed its keys over. */
   readonly isReady: boolean;
   readonly lastNumber: number;
-  readonly links: readonly Pick<Link, 'confirmed' | 'group' | 'lane' | 'received'>[];
+  readonly links: readonly Pick<NeighbourLink, 'confirmed' | 'group' | 'lane' | 'received'>[];
   /** In `main`: the parent of each child in the placement table. */
   readonly parents?: ReadonlyMap<string, string> | undefined;
 }

@@ -144,3 +144,10 @@ export function describeChain({ end, starts: [start] }: Chain): string {
 export function formatTime(timeMs: number): string {
   return timeMs === 0 ? 'the beginning' : new Date(timeMs).toISOString();
 }
+
+/** The entries of a chain after the index `after`, up to `last`. */
+export interface Span {
+  readonly chain: Chain;
+  readonly after: number;
+  readonly last: number;
+}

@@ -33,6 +33,7 @@ export {
   locate,
   type Position,
   type Start,
+  type Span,
 } from './history.js';
 export {
   findMachines,
@@ -58,7 +59,7 @@ export {
   type RestoreProgress,
   type RestoreResult,
 } from './restore.js';
-export { openSource, select, type Selection, type Source } from './sources.js';
+export { hasErasures, openSource, select, type Selection, type Source } from './sources.js';
 export { findMisfit } from './survivor.js';
 // The command line copies the states that it compares and prints, and checks and encodes those that it imports.
 export {

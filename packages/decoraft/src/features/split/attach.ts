@@ -1,10 +1,8 @@
 import { createRefusal, DecoraftError, getErrorMessage, type Wait } from '../../toolkit/base/index.js';
-import type { RaftNode } from '../../toolkit/host/index.js';
-import { getLeaderNode } from '../../toolkit/host/index.js';
+import { getLeaderNode, type RaftNode } from '../../toolkit/host/index.js';
 import { decodeProposal } from '../../toolkit/protocol/index.js';
 import type { Method } from '../../toolkit/rpc/index.js';
-import type { GroupStatus } from '../../toolkit/server/index.js';
-import { type Feature, type FeaturePart, type Metrics } from '../../toolkit/server/index.js';
+import type { Feature, FeaturePart, GroupStatus, Metrics } from '../../toolkit/server/index.js';
 import { Split } from './feature.js';
 
 /** Unary, between the leaders of two groups: takes a `DeliverProposal`, and returns a `Receipt`. */

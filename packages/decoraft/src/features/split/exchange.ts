@@ -14,7 +14,7 @@ import { MessageRouter } from './messages.js';
 import { RootState } from './root.js';
 import { Splitter } from './split.js';
 import type { SplitGroup } from './split-group.js';
-import type { Link } from './split-state.js';
+import type { NeighbourLink } from './split-state.js';
 import { JointSwitch } from './joint-switch.js';
 
 /** Applies the entries through which a group exchanges items with its parent and its children. */
@@ -116,7 +116,7 @@ export class SplitExchange {
 }
 
 /** Returns the parts of an item up to `part`; none if its sender has abandoned it in between. */
-export function join({ incomplete }: Pick<Link, 'incomplete'>, part: ItemPart): ItemPart[] {
+export function join({ incomplete }: Pick<NeighbourLink, 'incomplete'>, part: ItemPart): ItemPart[] {
   if (part.offset === 0) return [part];
   const last = incomplete.at(-1);
   return last && last.offset + last.bytes.length === part.offset ? [...incomplete, part] : [];

@@ -4,13 +4,16 @@ import type { Message } from '../../toolkit/state-machine/replica/common/deliver
 import { readMessage } from '../../toolkit/state-machine/replica/messages/message.js';
 import { join } from './exchange.js';
 import type { Item } from './items.js';
-import type { Link } from './split-state.js';
+import type { NeighbourLink } from './split-state.js';
 
 /**
  * Returns the messages that one end of a link has sent, and that the other has not taken. The states of both ends
  * must fit together: see `features/replay/cut.ts`.
  */
-export function listMessagesInFlight(sender: Link, receiver: Link | undefined): readonly Message[] {
+export function listMessagesInFlight(
+  sender: NeighbourLink,
+  receiver: NeighbourLink | undefined,
+): readonly Message[] {
   const messages: Message[] = [];
   let incomplete = receiver?.incomplete ?? [];
   for (const part of sender.outgoing.filter(({ number }) => number > (receiver?.received ?? 0))) {

@@ -7,6 +7,6 @@
  */
 export { DELIVER_METHOD, split } from './attach.js';
 export { Split } from './feature.js';
-export type { Link, SplitState } from './split-state.js';
+export type { NeighbourLink, SplitState } from './split-state.js';
 export { createChildSnapshot, readSplitState } from './split-section.js';
 export { listMessagesInFlight } from './in-flight.js';

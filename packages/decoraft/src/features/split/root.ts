@@ -11,7 +11,7 @@ import {
 import type { Replica } from '../../toolkit/state-machine/index.js';
 import type { DeliveryNotice } from '../../toolkit/state-machine/replica/common/entry-result.js';
 import { getEventPrefix, parseEventPrefix } from '../../toolkit/state-machine/replica/events/event-keys.js';
-import { type EventSink, type NewEvent } from '../../toolkit/state-machine/replica/events/event-sink.js';
+import type { EventSink, NewEvent } from '../../toolkit/state-machine/replica/events/event-sink.js';
 import {
   type ActivatedOperations,
   indexByNames,

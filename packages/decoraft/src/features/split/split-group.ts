@@ -25,7 +25,7 @@ import type { MachineRegistry } from '../../toolkit/state-machine/replica/regist
 import type { Ownership } from '../../toolkit/state-machine/replica/registry/seams.js';
 import type { LimitsSource } from '../../toolkit/state-machine/replica/sessions/sessions.js';
 import type { Item, RootItem } from './items.js';
-import { createSplitState, type Link, type SplitState } from './split-state.js';
+import { createSplitState, type NeighbourLink, type SplitState } from './split-state.js';
 
 interface Core extends LimitsSource {
   readonly machines: MachineRegistry;
@@ -228,12 +228,12 @@ export class SplitGroup implements Omit<
     changed.clear();
   }
 
-  findLink(group: string, lane: Lane = 'state'): Link | undefined {
+  findLink(group: string, lane: Lane = 'state'): NeighbourLink | undefined {
     return this.state.links.find((link) => link.group === group && link.lane === lane);
   }
 
   /** Like {@link findLink}, but adds a missing link to the state. */
-  getLink(group: string, lane: Lane = 'state'): Link {
+  getLink(group: string, lane: Lane = 'state'): NeighbourLink {
     const known = this.findLink(group, lane);
     if (known) return known;
     const link = {

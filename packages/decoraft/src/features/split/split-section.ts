@@ -19,7 +19,13 @@ import {
   type ReplicaSnapshotHeader,
 } from '../../toolkit/state-machine/replica/snapshot/replica-snapshot.js';
 import { headBytes, snapshotEnd } from '../../toolkit/state-machine/replica/snapshot/snapshot-stream.js';
-import { type Copy, createSplitState, type Cursor, type Link, type SplitState } from './split-state.js';
+import {
+  type Copy,
+  createSplitState,
+  type Cursor,
+  type NeighbourLink,
+  type SplitState,
+} from './split-state.js';
 
 const NAME = 'split.state';
 
@@ -152,7 +158,7 @@ function readPurge(reader: ByteReader): SplitState['purge'] {
   return cursor && { cursor, dueMs: reader.f64() };
 }
 
-function readLink(reader: ByteReader): Link {
+function readLink(reader: ByteReader): NeighbourLink {
   const group = reader.text();
   const lane = reader.text() as Lane;
   const received = reader.u53();

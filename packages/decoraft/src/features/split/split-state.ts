@@ -37,7 +37,7 @@ export function parseChange(change: string): readonly [machine: MachineId, key: 
 }
 
 /** Both directions of one lane between this group and a neighbour. */
-export interface Link {
+export interface NeighbourLink {
   readonly group: string;
   readonly lane: Lane;
   /** The parts that the neighbour has not confirmed. */
@@ -75,7 +75,7 @@ export interface SplitState {
   settingsIndex: number;
   /** The number of the last part that was added to any link. */
   lastNumber: number;
-  readonly links: Link[];
+  readonly links: NeighbourLink[];
 }
 
 /** @param parent By default, the state of a root before its first split. */

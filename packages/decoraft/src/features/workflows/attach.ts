@@ -4,11 +4,13 @@ import { Workflows } from './engine/feature.js';
 import { checkEarlierServiceCalls } from './services/check-services.js';
 import { QueryRouter } from './services/query-router.js';
 import { ServiceCallDuty } from './services/service-call-duty.js';
+import { TestSteps } from './services/test-steps.js';
 
 /** Runs the classes that extend `Workflow`, and calls the services of their steps. */
 export const workflows: Feature = {
   name: Workflows.feature,
   state: Workflows,
+  inTests: TestSteps,
   checkMachines: checkEarlierServiceCalls,
   attach(group) {
     const { host, ports, replica, server } = group;

@@ -43,12 +43,12 @@ export function selectDrafts(drafts: CurrentDrafts): () => void {
 }
 
 function loadBundle(definition: ClassDefinition): BundledClass | undefined {
-  const { isBuiltIn, isReleased, membership, releases, sources, table } = definition;
+  const { isBuiltIn, isReleased, place, releases, sources, table } = definition;
   const id = currentIds.get(definition) ?? table.code?.id;
   // The sources of a selected draft are newer than the class that the program has loaded.
   if (!currentIds.has(definition)) assertGenerated(definition);
   // A class without sources has a table that was written by hand, or is a bundled class already.
-  if (isBuiltIn || !sources || !membership || id === undefined) return undefined;
+  if (isBuiltIn || !sources || !place || id === undefined) return undefined;
   setLocalSources(localSources);
   const isOwn = id === table.code?.id;
   const bundled = isReleased && isOwn ? releases!.at(-1)!.load() : findDraft(definition, id);
@@ -58,7 +58,7 @@ function loadBundle(definition: ClassDefinition): BundledClass | undefined {
       `${table.machine} has unreleased code, but its draft ${DRAFTS_DIRECTORY}/${id}.txt is missing, as in ` +
         'a fresh clone; run `npx decoraft generate`, or `npx decoraft release` for a build that leaves the project',
     );
-  if (isOwn && getDefinition(bundled).membership?.classId !== membership.classId)
+  if (isOwn && getDefinition(bundled).place?.classId !== place.classId)
     throw new DecoraftError(
       'SchemaMismatch',
       `the generated files of ${table.machine} do not belong to those of its application, as after a merge; ` +

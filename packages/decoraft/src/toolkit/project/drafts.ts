@@ -7,10 +7,10 @@ import { findProjectFile, toPath } from './paths.js';
 
 /** Returns a class as it was in the code with this ID, if the generator has seen that code in its project. */
 export function findDraft(definition: ClassDefinition, id: string): BundledClass | undefined {
-  const { membership, origin } = definition;
+  const { place, origin } = definition;
   // The ID comes from a log or a backup, which must not choose any other file.
-  if (!membership || origin === undefined || !/^[\da-f]+$/.test(id)) return undefined;
-  const classes = membership.application.load(id, () => {
+  if (!place || origin === undefined || !/^[\da-f]+$/.test(id)) return undefined;
+  const classes = place.application.load(id, () => {
     const path = findProjectFile(definition, `${DRAFTS_DIRECTORY}/${id}.txt`);
     if (path === undefined) return undefined;
     return {
@@ -19,5 +19,5 @@ export function findDraft(definition: ClassDefinition, id: string): BundledClass
       require: (specifier) => createRequire(toPath(origin))(specifier) as object,
     };
   });
-  return classes?.get(membership.key);
+  return classes?.get(place.key);
 }

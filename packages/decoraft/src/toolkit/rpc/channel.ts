@@ -1,5 +1,4 @@
-import type { DecoraftError } from '../base/index.js';
-import { ByteReader, ByteWriter, type Clock, type Resolvers } from '../base/index.js';
+import { ByteReader, ByteWriter, type Clock, type DecoraftError, type Resolvers } from '../base/index.js';
 import type { Dialer } from './connection.js';
 import type { ClientCredentials } from './credentials.js';
 import type { RpcLimits } from './limits.js';

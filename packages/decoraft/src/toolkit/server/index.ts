@@ -18,7 +18,15 @@ export {
   type ClusterSurvey,
   type NodeReport,
 } from './admin/cluster-admin.js';
-export type { Feature, FeaturePart, LogCopy, Metrics, ServedGroup } from './group/feature.js';
+export type {
+  Feature,
+  FeaturePart,
+  LogCopy,
+  Metrics,
+  ServedGroup,
+  LeaderWork,
+  TestGroup,
+} from './group/feature.js';
 export { AdminServiceClient } from './group/generated/admin-service.client.js';
 export { isClosed } from './group/group-lifecycle.js';
 export { GroupStatus } from './group/group-status.js';

@@ -12,7 +12,7 @@ import {
   type SubscriptionId,
 } from '../../../src/toolkit/protocol/index.js';
 import { decodeValue, encodeValue } from '../../../src/toolkit/rpc/index.js';
-import { type Applied, type Replica } from '../../../src/toolkit/state-machine/index.js';
+import type { Applied, Replica } from '../../../src/toolkit/state-machine/index.js';
 import '../../../src/features/membership/registry/generated/operations.js';
 import { MemberRegistry } from '../../../src/features/membership/registry/member-registry.machine.js';
 

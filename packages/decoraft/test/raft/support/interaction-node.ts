@@ -1,13 +1,24 @@
-import type { Configuration, ConfigurationChange, Entry, Message } from '../../../src/toolkit/raft/index.js';
-import { createConfiguration, toIndex, type NodeId, Raft, toTerm } from '../../../src/toolkit/raft/index.js';
-import type { RaftOptions, Ready } from '../../../src/toolkit/raft/index.js';
+import {
+  type Configuration,
+  type ConfigurationChange,
+  createConfiguration,
+  type Entry,
+  type Message,
+  type NodeId,
+  Raft,
+  type RaftOptions,
+  type Ready,
+  toIndex,
+  toTerm,
+} from '../../../src/toolkit/raft/index.js';
 import {
   describeConfiguration,
   describeEntry,
   describeMessage,
   describeSnapshot,
+  nodeName,
+  roleName,
 } from './interaction-text.js';
-import { nodeName, roleName } from './interaction-text.js';
 import { type Disk, EMPTY_DISK, MemoryLog, type WholeBatch } from './memory-log.js';
 
 export interface NodeOptions extends Partial<Omit<RaftOptions, 'id' | 'log' | 'hardState'>> {

@@ -1,12 +1,16 @@
-import type {
-  ConfigurationChange,
-  Entry,
-  Message,
-  NodeId,
-  SingleChange,
+import {
+  type Configuration,
+  type ConfigurationChange,
+  decodeConfigurationChange,
+  type Entry,
+  type Message,
+  nodeId,
+  type NodeId,
+  type PeerStatus,
+  type Role,
+  type SingleChange,
+  type SnapshotMetadata,
 } from '../../../src/toolkit/raft/index.js';
-import { type Configuration, decodeConfigurationChange, nodeId } from '../../../src/toolkit/raft/index.js';
-import { type PeerStatus, type Role, type SnapshotMetadata } from '../../../src/toolkit/raft/index.js';
 
 /** Translates our terms to those of etcd's interaction scripts. Its servers are numbers, and 0 means none. */
 

@@ -1,9 +1,21 @@
-import type { Message, NodeId, TransferResult } from '../../../src/toolkit/raft/index.js';
-import { toIndex, nodeId } from '../../../src/toolkit/raft/index.js';
+import {
+  type Message,
+  nodeId,
+  type NodeId,
+  toIndex,
+  type TransferResult,
+} from '../../../src/toolkit/raft/index.js';
 import { InteractionNode } from './interaction-node.js';
 import { type Command, isChange, createNodeOptions, parse } from './interaction-script.js';
-import { describeEntry, describeMessage, describeProgress } from './interaction-text.js';
-import { kindName, nodeName, readChange, roleName } from './interaction-text.js';
+import {
+  describeEntry,
+  describeMessage,
+  describeProgress,
+  kindName,
+  nodeName,
+  readChange,
+  roleName,
+} from './interaction-text.js';
 
 /** An item in flight: a message, or a storage thread's reply to its own node, which is not printed. */
 interface Delivery {

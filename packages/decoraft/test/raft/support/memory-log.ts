@@ -1,13 +1,15 @@
-import type {
-  AppendBatch,
-  Entry,
-  HardState,
-  Index,
-  LogReader,
-  SnapshotMetadata,
-  Term,
+import {
+  type AppendBatch,
+  type Entry,
+  type HardState,
+  type Index,
+  type LogReader,
+  NO_NODE,
+  type SnapshotMetadata,
+  type Term,
+  toIndex,
+  toTerm,
 } from '../../../src/toolkit/raft/index.js';
-import { toIndex, NO_NODE, toTerm } from '../../../src/toolkit/raft/index.js';
 
 const ZERO: HardState = { term: toTerm(0), vote: NO_NODE, commit: toIndex(0) };
 

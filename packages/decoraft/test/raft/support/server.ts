@@ -1,15 +1,15 @@
-import type {
-  Configuration,
-  Entry,
-  Message,
-  NodeId,
-  RaftOptions,
-  RaftStatus,
-  ReadState,
-  Ready,
-  SnapshotMetadata,
+import {
+  type Configuration,
+  type Entry,
+  type Message,
+  type NodeId,
+  Raft,
+  type RaftOptions,
+  type RaftStatus,
+  type ReadState,
+  type Ready,
+  type SnapshotMetadata,
 } from '../../../src/toolkit/raft/index.js';
-import { Raft } from '../../../src/toolkit/raft/index.js';
 import { type Image, Machine } from './machine.js';
 import { type Disk, EMPTY_DISK, MemoryLog } from './memory-log.js';
 

@@ -1,6 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { Proposal } from '../../../src/toolkit/protocol/index.js';
-import { machineId, encodeOperationTable } from '../../../src/toolkit/protocol/index.js';
+import { encodeOperationTable, machineId, type Proposal } from '../../../src/toolkit/protocol/index.js';
 import {
   cmd,
   defineOperations,

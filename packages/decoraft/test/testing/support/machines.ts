@@ -1,6 +1,6 @@
 import { stableHash } from '../../../src/toolkit/base/index.js';
 import { type CallOptions, type Cluster, MachineClient } from '../../../src/toolkit/client/index.js';
-import { type OperationId } from '../../../src/toolkit/protocol/index.js';
+import type { OperationId } from '../../../src/toolkit/protocol/index.js';
 import { cmd, defineOperations, qry, StateMachine } from '../../../src/toolkit/state-machine/index.js';
 
 const operationId = (name: string): OperationId => stableHash(name) as OperationId;

@@ -1,6 +1,5 @@
 import { DecoraftError } from '../../../toolkit/base/index.js';
-import type { Dialer, Service } from '../../../toolkit/rpc/index.js';
-import { Refusal } from '../../../toolkit/rpc/index.js';
+import { type Dialer, Refusal, type Service } from '../../../toolkit/rpc/index.js';
 import { rpc, RpcService } from '../../../toolkit/service/index.js';
 import type { StateMachine } from '../../../toolkit/state-machine/index.js';
 import type { HeartbeatResponse, MemberIncarnation } from '../records.js';

@@ -20,7 +20,7 @@ const TIMEOUT_MS = 5_000;
 const BACKOFF = { baseMs: 20, maxMs: 1_000 } as const;
 
 /** The attempts to empty the queue of one lane. */
-interface Run {
+interface Attempts {
   /** Why the last attempt did not get through; `undefined` if it did. */
   problem: string | undefined;
 }
@@ -33,7 +33,7 @@ export class Courier implements Duty {
   readonly #group: GroupStatus;
   readonly #view: ClusterView;
   /** By neighbour and lane. */
-  readonly #runs = new Map<string, Run>();
+  readonly #runs = new Map<string, Attempts>();
   #isFollowingTable = false;
 
   constructor(group: GroupStatus, view: ClusterView) {
@@ -102,7 +102,7 @@ export class Courier implements Duty {
   }
 
   /** Never rejects. @param onEnded Called in the turn that has found the queue empty. */
-  async #keepDelivering(group: string, lane: Lane, run: Run, onEnded: () => void): Promise<void> {
+  async #keepDelivering(group: string, lane: Lane, run: Attempts, onEnded: () => void): Promise<void> {
     const { clock, random } = this.#group.ports;
     // The apply loop must not be entered again.
     await Promise.resolve();

@@ -1,6 +1,6 @@
-import type { DecoraftError } from '../../base/index.js';
 import {
   createDeferred,
+  type DecoraftError,
   type Deferred,
   getDetail,
   getErrorMessage,

@@ -1,7 +1,6 @@
 import type { Proposal } from '../../protocol/index.js';
 import type { NodeId, RaftStatus, SoftState } from '../../raft/index.js';
-import type { Replica } from '../../state-machine/index.js';
-import { type Applied } from '../../state-machine/index.js';
+import type { Applied, Replica } from '../../state-machine/index.js';
 import type { MemberDirectory } from './members.js';
 
 /**

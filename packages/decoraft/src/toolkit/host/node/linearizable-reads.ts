@@ -1,6 +1,5 @@
 import { createDeferred, createRefusal, DecoraftError, type Deferred } from '../../base/index.js';
-import type { Raft } from '../../raft/index.js';
-import { type ReadProof, type ReadState } from '../../raft/index.js';
+import type { Raft, ReadProof, ReadState } from '../../raft/index.js';
 import type { Replica } from '../../state-machine/index.js';
 
 /** Reads that arrived together and share one confirmation. */

@@ -8,8 +8,7 @@ import type { NodeState } from '../common/node-view.js';
 import type { HostPorts } from '../common/ports.js';
 import type { HostSettings } from '../common/settings.js';
 import type { SharedTicker } from '../common/ticker.js';
-import type { Discovery } from '../peers/discovery.js';
-import { type ConfiguredPeers } from '../peers/discovery.js';
+import type { ConfiguredPeers, Discovery } from '../peers/discovery.js';
 import type { ElectionPacer } from '../peers/election-pacer.js';
 import type { PeerConnections } from '../peers/peer-connections.js';
 

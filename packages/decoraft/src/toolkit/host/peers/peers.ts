@@ -1,5 +1,4 @@
-import type { ThrottledLogger } from '../../base/index.js';
-import { ByteWriter, type Clock, type Timer } from '../../base/index.js';
+import { ByteWriter, type Clock, type ThrottledLogger, type Timer } from '../../base/index.js';
 import { GROUP_METHOD } from '../../protocol/index.js';
 import type { Message, NodeId } from '../../raft/index.js';
 import { methodId } from '../../rpc/index.js';

@@ -1,7 +1,7 @@
-import type { DecoraftError } from '../../base/index.js';
 import {
   type Clock,
   createRefusal,
+  type DecoraftError,
   FairLimiter,
   type FairLimiterLimits,
   type LimiterClientId,

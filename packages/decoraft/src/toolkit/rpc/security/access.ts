@@ -1,7 +1,8 @@
-import { ADMIN_ROLE, BACKEND_ROLE, type ThrottledLogger } from '../../base/index.js';
 import {
   type Access,
+  ADMIN_ROLE,
   assertSynchronous,
+  BACKEND_ROLE,
   type CallName,
   createRefusal,
   findMissingRole,
@@ -14,6 +15,7 @@ import {
   type Principal,
   PRINCIPAL_METADATA,
   type RequestedCall,
+  type ThrottledLogger,
   toPrincipal,
   toSharedAccount,
   toVisitor,

@@ -1,5 +1,5 @@
-import { ADMIN_ROLE, isReserved, type ThrottledLogger } from '../../base/index.js';
 import {
+  ADMIN_ROLE,
   assertSynchronous,
   type Clock,
   createRefusal,
@@ -7,7 +7,9 @@ import {
   getErrorMessage,
   getErrorMessageWithoutCode,
   getVisitorId,
+  isReserved,
   type Principal,
+  type ThrottledLogger,
   toPrincipal,
   toRoles,
   toVisitor,

@@ -1,8 +1,7 @@
 import { X509Certificate } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { createServer, type SecureContextOptions, type Server, type TLSSocket } from 'node:tls';
-import type { ThrottledLogger } from '../../base/index.js';
-import { type Clock, DecoraftError, getErrorMessage } from '../../base/index.js';
+import { type Clock, DecoraftError, getErrorMessage, type ThrottledLogger } from '../../base/index.js';
 import { type ClientCertificate, formatAddress } from '../connection.js';
 import type { TlsFiles } from '../credentials.js';
 import type { RpcLimits } from '../limits.js';

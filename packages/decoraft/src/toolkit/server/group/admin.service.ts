@@ -19,8 +19,7 @@ import {
 } from '../../protocol/index.js';
 import { rpc } from '../../service/index.js';
 import { AdminServiceClient } from './generated/admin-service.client.js';
-import type { OperatorRequest } from './operator-service.js';
-import { OperatorService } from './operator-service.js';
+import { type OperatorRequest, OperatorService } from './operator-service.js';
 import { noteStrandedCalls } from './rollback-preview.js';
 
 /** A part of a split group that is down delays the preview of a rollback by this time. */

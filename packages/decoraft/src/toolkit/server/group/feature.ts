@@ -8,13 +8,13 @@
  * - Services for operators: see `OperatorService`.
  * - Work of each node, such as checks, duties and figures: see {@link FeaturePart}.
  */
+import type { Principal } from '../../base/index.js';
 import type { DashboardSource } from '../../dashboard/index.js';
 import type { Duty } from '../../host/index.js';
-import type { GroupLimits } from '../../protocol/index.js';
-import type { Method } from '../../rpc/index.js';
+import type { GroupLimits, Proposal } from '../../protocol/index.js';
+import type { Method, Service } from '../../rpc/index.js';
 import type { RpcServer } from '../../rpc/server/index.js';
-import type { StateMachine } from '../../state-machine/index.js';
-import { type FeatureClass } from '../../state-machine/index.js';
+import type { FeatureClass, Replica, StateMachine } from '../../state-machine/index.js';
 import type { GroupStatus } from './group-status.js';
 import type { OperatorServiceClass } from './operator-service.js';
 
@@ -36,8 +36,25 @@ export interface Feature {
   readonly machines?: ReadonlyMap<string, StateMachine>;
   /** @internal Called once for each group of a server, before its machines are registered. */
   readonly attach?: (group: GroupStatus) => FeaturePart | undefined;
+  /** @internal */
+  readonly inTests?: new (group: TestGroup) => LeaderWork;
   /** @internal Called before groups start. Throws to refuse their machines. */
   readonly checkMachines?: (groups: readonly ServedGroup[], server: RpcServer) => void;
+}
+
+/** The single replica of a `testMachine`. */
+export interface TestGroup {
+  readonly replica: Replica;
+  readonly services: Readonly<Record<string, Service>>;
+  readonly getTimeMs: () => number;
+  readonly apply: (proposal: Proposal, principal: Principal | undefined) => unknown;
+}
+
+/** Does for a `testMachine` what the feature does on a leader, on the time of the test. */
+export interface LeaderWork {
+  readonly nextDueMs: number;
+  /** Resolves when nothing is left to do until then. */
+  settle(): Promise<void>;
 }
 
 /** The part of a feature in one group on one node. */

@@ -1,7 +1,7 @@
 import type { DecoraftError } from '../../base/index.js';
 import type { ServiceTarget } from '../../client/index.js';
-import type { Duties } from '../../host/index.js';
 import {
+  type Duties,
   findAwaitedCall,
   type GroupMeters,
   type GroupService,

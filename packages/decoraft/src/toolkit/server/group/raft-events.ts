@@ -1,5 +1,4 @@
-import type { DecoraftError } from '../../base/index.js';
-import { EventEmitter } from '../../base/index.js';
+import { type DecoraftError, EventEmitter } from '../../base/index.js';
 import type { ClockJump, NodeState } from '../../host/index.js';
 import type { CallsDiffered, GroupMember } from '../../protocol/index.js';
 import type { DivergenceFound, MachineUpgraded, MigrationFailed } from '../../state-machine/index.js';

@@ -1,6 +1,6 @@
 import { DecoraftError, type PagePredicate } from '../../base/index.js';
 import type { AnyIndexEntry, IndexPage, IndexPrefix, IndexRange } from '../../protocol/index.js';
-import { type EntityCaller } from '../realm/sources.js';
+import type { EntityCaller } from '../realm/sources.js';
 import { getFirstName } from './decorators.js';
 import type { StateMachine } from './machine.js';
 import {

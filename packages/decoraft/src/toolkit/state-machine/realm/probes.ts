@@ -97,7 +97,7 @@ export interface ProbedCode<Result> {
   readonly toFailure?: (error: TypeError) => Error;
 }
 
-type Run<Result> = { readonly probe: Probe } & (
+type ProbedCall<Result> = { readonly probe: Probe } & (
   | { readonly kind: 'returned'; readonly result: Result }
   | { readonly kind: 'threw'; readonly thrown: unknown }
 );
@@ -119,7 +119,7 @@ export function runProbed<Result>(code: ProbedCode<Result>): Result {
   return first.result;
 }
 
-function runOnce<Result>({ run }: ProbedCode<Result>, probe: Probe): Run<Result> {
+function runOnce<Result>({ run }: ProbedCode<Result>, probe: Probe): ProbedCall<Result> {
   try {
     return { kind: 'returned', probe, result: run(probe) };
   } catch (thrown) {
@@ -131,7 +131,7 @@ function runOnce<Result>({ run }: ProbedCode<Result>, probe: Probe): Run<Result>
 /** Runs the code with another probe, and returns that probe. Throws if the run differs from the first. */
 function compare<Result>(
   code: ProbedCode<Result>,
-  first: Run<Result>,
+  first: ProbedCall<Result>,
   varied: ProbedInput,
   timeMs?: number,
 ): Probe {

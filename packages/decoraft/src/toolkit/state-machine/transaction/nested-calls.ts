@@ -53,7 +53,7 @@ import {
 import { assertReachesEntity, assertReachesIndex, type PartitionedCaller } from './partitions.js';
 import { memoizeOutcome } from './protect-fields.js';
 import { type InstanceReader, readInstance } from '../replica/execution/read-instance.js';
-import { type Origin, refuseCall } from './receivers.js';
+import { type CallSite, refuseCall } from './receivers.js';
 import { type CallContext, getSources } from '../realm/context.js';
 import { createFieldsContext } from '../fields/structured-clone.js';
 import { EntityVisit } from '../store/entities/entity-visit.js';
@@ -70,14 +70,14 @@ export interface OpenTransaction {
 }
 
 /** The outermost call. */
-export interface Root extends Origin {
+export interface Root extends CallSite {
   readonly principal: Principal | undefined;
   /** Set for a command. */
   readonly obstacles?: Obstacles;
 }
 
 /** The method or rule that is running. */
-interface Frame extends Origin, PartitionedCaller {
+interface Frame extends CallSite, PartitionedCaller {
   readonly kind: 'command' | 'query' | 'access rule';
   /** The frames of commands around this one count too: their entities take no further command. */
   readonly outer: Frame | undefined;

@@ -24,7 +24,7 @@ interface ReceiverGroup {
 }
 
 /** The code that makes a call. */
-export interface Origin {
+export interface CallSite {
   readonly machine: RegisteredMachine;
   /** Whether the result can affect the replicated state, so that all replicas must find the same code. */
   readonly isLogged: boolean;
@@ -45,7 +45,7 @@ export class Receivers {
   }
 
   /** @throws DecoraftError `InvalidArgument`; `Unavailable` if another release may have the operation. */
-  findOperation(origin: Origin, target: RefTarget): BoundOperation {
+  findOperation(origin: CallSite, target: RefTarget): BoundOperation {
     const { features } = this.#group;
     if (features.ownership.hasNeighbours && !hasPartitions(origin.machine.table))
       refuseCall('this group is split; send a message instead');
@@ -56,11 +56,11 @@ export class Receivers {
   }
 
   /** Returns an operation that each class of entities has. Throws like {@link findOperation}. */
-  findAny(origin: Origin, machine: string): BoundOperation {
+  findAny(origin: CallSite, machine: string): BoundOperation {
     return this.findOperation(origin, { machine, method: LIST_KEYS.name, isGuarded: false });
   }
 
-  #bind(origin: Origin, { machine: name, method }: RefTarget): BoundOperation {
+  #bind(origin: CallSite, { machine: name, method }: RefTarget): BoundOperation {
     const receiver = this.#findMachine(origin, name);
     if (!receiver.hasKeys || isWorkflow(receiver.table))
       refuseCall(`${name} is a ${receiver.hasKeys ? 'workflow' : 'single machine'}; send it a message`);
@@ -72,7 +72,7 @@ export class Receivers {
   }
 
   /** A query needs no activation: a new machine has its initial state until then. */
-  #findMachine({ isLogged }: Origin, name: string): RegisteredMachine {
+  #findMachine({ isLogged }: CallSite, name: string): RegisteredMachine {
     const { machines } = this.#group;
     if (typeof name !== 'string') refuseCall(`the name of the machine must be a string, got ${typeof name}`);
     machines.assertNameNotRemoved(name);

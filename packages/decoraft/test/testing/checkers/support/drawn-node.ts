@@ -8,7 +8,7 @@ import {
   type Role,
   toTerm,
 } from '../../../../src/toolkit/raft/index.js';
-import { type NodeObservation } from '../../../../src/testing/index.js';
+import type { NodeObservation } from '../../../../src/testing/index.js';
 
 export interface DrawnNode {
   readonly role?: Role;

@@ -1,20 +1,18 @@
 import type { Random } from '../../../../src/toolkit/base/index.js';
-import type {
-  AppendListInput,
-  AppendListOutput,
-  CounterInput,
-  KeyValueInput,
-  KeyValueOutput,
-  Model,
-  Operation,
-  RegisterInput,
-  RegisterOutput,
-} from '../../../../src/testing/index.js';
 import {
+  type AppendListInput,
   appendListModel,
+  type AppendListOutput,
+  type CounterInput,
   counterModel,
+  type KeyValueInput,
   keyValueModel,
+  type KeyValueOutput,
+  type Model,
+  type Operation,
+  type RegisterInput,
   registerModel,
+  type RegisterOutput,
 } from '../../../../src/testing/index.js';
 import { executeSerially } from './serial-execution.js';
 

@@ -64,7 +64,7 @@ export interface KeyedCommand extends KeyedCall {
 }
 
 /** Keeps each key for a day if there is room. A principal never holds more than is free. */
-export class IdempotencyKeys extends StateMachine {
+export class KeptKeys extends StateMachine {
   /** By number, which rises with the time. */
   private kept = new Map<number, Kept>();
   /** By {@link getId}. */
@@ -259,7 +259,7 @@ export class IdempotencyKeys extends StateMachine {
   }
 }
 
-defineOperations(IdempotencyKeys, { format: 1, machine: 'IdempotencyKeys', operations: [ONCE], types: {} });
+defineOperations(KeptKeys, { format: 1, machine: 'IdempotencyKeys', operations: [ONCE], types: {} });
 
 /** Returns the bytes that all users may fill. Keys take up to twice their counted size in the heap. */
 const getUserRoom = ({ quotas, semantics }: KeyedCommand): number =>

@@ -16,11 +16,11 @@ import { SUSPENDED, toErrorOutcome } from '../../replica/common/entry-result.js'
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
 import type { CheckContext, ReplicaFeature, Holder, SystemCalls } from '../../replica/registry/seams.js';
-import { IdempotencyKeys, MAX_TRIVIAL_RESULT_BYTES } from './idempotency-keys.js';
+import { KeptKeys, MAX_TRIVIAL_RESULT_BYTES } from './idempotency-keys.js';
 
 /** Runs the commands that have an idempotency key. */
 export class KeyedCommands implements ReplicaFeature {
-  readonly state = new IdempotencyKeys();
+  readonly state = new KeptKeys();
   readonly calls: SystemCalls = {
     machine: KEYS_MACHINE,
     run: (call, session, principal) => this.#runOnce(call, session, principal),
@@ -92,11 +92,11 @@ export class KeyedCommands implements ReplicaFeature {
   }
 
   /** Runs `change` as a transaction, which open snapshots do not see. */
-  change(change: (keys: IdempotencyKeys) => void, position = this.#core.commands.nextPosition()): void {
+  change(change: (keys: KeptKeys) => void, position = this.#core.commands.nextPosition()): void {
     const call = { machine: KEYS_MACHINE, operation: ONCE.id as OperationId, args: NO_BYTES };
     const { machine, name, where } = this.#core.dispatcher.resolve('cmd', call);
     const run = ({ instance }: RegisteredMachine): Uint8Array => {
-      change(instance as IdempotencyKeys);
+      change(instance as KeptKeys);
       return NO_BYTES;
     };
     const { commands } = this.#core;

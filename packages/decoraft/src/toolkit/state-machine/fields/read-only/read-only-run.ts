@@ -103,7 +103,7 @@ const COPIED_COLLECTIONS: RunOptions = { copied: { has: () => true } };
 
 const WRITES_FROZEN = /^Cannot (?:assign to read only|add|delete) property/;
 
-interface Origin {
+interface ViewSource {
   readonly source: object;
   readonly place: string;
 }
@@ -124,7 +124,7 @@ export class ReadOnlyRun implements Viewer {
   /** The arguments of {@link demandCopy}. */
   #demanded: Set<object> | undefined;
   /** The origins of the views that are copies. */
-  #copies: Map<object, Origin> | undefined;
+  #copies: Map<object, ViewSource> | undefined;
   /** Names the line that has read the traced object. Native code may write where no proxy sees it. */
   #refusalOfTraced: Error | undefined;
 
@@ -239,7 +239,7 @@ export class ReadOnlyRun implements Viewer {
     return this.#addCopy(copy, { source, place });
   }
 
-  #addCopy(copy: object, origin: Origin): object {
+  #addCopy(copy: object, origin: ViewSource): object {
     const { place, source } = origin;
     this.observer?.read(source, ALL_KEYS);
     this.#copies ??= new Map();

@@ -73,7 +73,7 @@ export class Application {
     const last = releases?.at(-1);
     return {
       code: this.#toCode(own, this.#options),
-      membership: { application: this, key, classId: own.id },
+      place: { application: this, key, classId: own.id },
       isReleased: last?.id === id && last.number === number,
       ...(releases && { releases }),
     };
@@ -141,7 +141,7 @@ export class Application {
       const type = defineOperations(types[at]!, table, {
         ...facts,
         code: this.#toCode(code, manifest),
-        membership: { application: this, key, classId: code.id },
+        place: { application: this, key, classId: code.id },
       });
       classes.set(key, type);
       classesByPrototype.set(type.prototype as object, classes);

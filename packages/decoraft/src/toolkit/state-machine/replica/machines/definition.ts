@@ -46,7 +46,7 @@ export interface Release {
   load(): new (...args: never[]) => StateMachine;
 }
 
-interface Membership {
+interface ApplicationPlace {
   readonly application: Application;
   /** Identifies the class in all releases and drafts of the application. */
   readonly key: string;
@@ -71,7 +71,7 @@ export interface MachineFacts {
   /** Whether the class is part of Decoraft, so that it runs from its package, and not from a bundle. */
   readonly isBuiltIn?: boolean;
   /** Absent if the class belongs to no application, and so runs from its source. */
-  readonly membership?: Membership;
+  readonly place?: ApplicationPlace;
   readonly sources?: Sources;
 }
 

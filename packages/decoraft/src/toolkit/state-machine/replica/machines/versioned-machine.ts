@@ -166,8 +166,8 @@ export class VersionedMachine {
       if (lost !== undefined) throw createMismatch(table, lost);
       return runnable;
     }
-    const { membership } = this.#definition;
-    if (table.code && membership?.application.lacksClass(table.code.id, membership.key))
+    const { place } = this.#definition;
+    if (table.code && place?.application.lacksClass(table.code.id, place.key))
       throw createOtherClassError(table, this.newest);
     throw createMissingCodeError(table, this.newest);
   }

@@ -1,25 +1,12 @@
-import {
-  afterEventLoopTurn,
-  type Clock,
-  DecoraftError,
-  noopLogger,
-  type Principal,
-} from '../toolkit/base/index.js';
-import type { Workflows } from '../features/workflows/index.js';
-import { ServiceCaller } from '../features/workflows/index.js';
-import type { Proposal } from '../toolkit/protocol/index.js';
-import type { Service } from '../toolkit/rpc/index.js';
-import { RpcServer, stderrLogger } from '../toolkit/rpc/server/index.js';
-
-interface TestGroup {
-  readonly workflows: Workflows;
-  readonly getTimeMs: () => number;
-  readonly apply: (proposal: Proposal, principal: Principal | undefined) => unknown;
-}
+import { afterEventLoopTurn, type Clock, DecoraftError, noopLogger } from '../../../toolkit/base/index.js';
+import { RpcServer, stderrLogger } from '../../../toolkit/rpc/server/index.js';
+import type { LeaderWork, TestGroup } from '../../../toolkit/server/index.js';
+import { Workflows } from '../engine/feature.js';
+import { ServiceCaller } from './service-caller.js';
 
 /** Performs the service and query steps of a `testMachine` with the code of a leader, on the test's time. */
-export class TestServices {
-  readonly caller: ServiceCaller;
+export class TestSteps implements LeaderWork {
+  readonly #caller: ServiceCaller;
   readonly #timers = new Map<() => void, number>();
   readonly #getTimeMs: () => number;
   readonly #reported = new Set<string>();
@@ -27,7 +14,8 @@ export class TestServices {
   /** A leader would only log it, and retry. */
   #failure: DecoraftError | undefined;
 
-  constructor(services: Readonly<Record<string, Service>>, { apply, getTimeMs, workflows }: TestGroup) {
+  constructor({ apply, getTimeMs, replica, services }: TestGroup) {
+    const workflows = replica.get(Workflows);
     this.#getTimeMs = getTimeMs;
     const clock: Clock = {
       now: getTimeMs,
@@ -40,7 +28,7 @@ export class TestServices {
     // It never listens.
     const server = new RpcServer({ address: '127.0.0.1:0', clock, logger: noopLogger, variables: {} });
     for (const [name, service] of Object.entries(services)) server.register(name, service);
-    this.caller = new ServiceCaller({
+    this.#caller = new ServiceCaller({
       workflows,
       server,
       clock,
@@ -52,6 +40,7 @@ export class TestServices {
           .catch((thrown: unknown) => this.#fail(thrown)),
       onWork: () => (this.#hasWork = true),
     });
+    replica.listen({ beforeChange: (id, key) => this.#caller.noteChange(id, key) });
   }
 
   /** The time at which the next attempt times out. */
@@ -64,9 +53,9 @@ export class TestServices {
     for (const [callback, dueMs] of this.#timers)
       if (dueMs <= this.#getTimeMs() && this.#timers.delete(callback)) callback();
     do {
-      this.caller.maintain();
+      this.#caller.maintain();
       this.#hasWork = false;
-      this.caller.dispatch();
+      this.#caller.dispatch();
       await new Promise<void>((resolve) => afterEventLoopTurn(resolve));
       if (this.#failure) throw this.#failure;
     } while (this.#hasWork);
