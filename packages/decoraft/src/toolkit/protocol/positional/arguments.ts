@@ -27,7 +27,7 @@
  *
  * `compose.ts` builds an encoder or decoder from the types in a generated table when an operation is first
  * called, without `eval`; `write.ts` and `read.ts` are the parts. Tests compare them with
- * `test/support/reference-codec.ts`.
+ * `reference-encoder.ts` and `reference-decoder.ts`.
  */
 import { DecoraftError } from '../../base/index.js';
 import { checkArguments } from '../check-arguments.js';
