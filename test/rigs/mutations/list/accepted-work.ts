@@ -205,4 +205,11 @@ export const ACCEPTED_WORK: readonly Mutation[] = [
     find: 'before.filter(isOutdated)',
     replace: '[]',
   },
+  {
+    name: 'split: a part orders the properties of a principal differently after a restore',
+    test: 'test/state-machine/split/restored-part.test.ts',
+    file: `${SOURCES}/features/split/root.ts`,
+    find: 'readPrincipal(new ByteReader(principal))',
+    replace: 'canonicalDecode(canonicalEncode(readPrincipal(new ByteReader(principal))))',
+  },
 ];

@@ -1,5 +1,4 @@
 /** The items that neighbours exchange. They are encoded as MessagePack, and part of the log's format. */
-import type { Principal } from '../../toolkit/base/index.js';
 import type {
   GroupLimits,
   MachineDefinition,
@@ -49,10 +48,11 @@ export type RootItem =
   | { readonly kind: 'pauses'; readonly order: PauseOrder }
   | { readonly kind: 'session-opened'; readonly session: SharedSession }
   | { readonly kind: 'session-ended'; readonly id: SessionId }
-  /** All sessions, by ID; the others have ended. Each is encoded alone, because one value has limited items. */
-  | { readonly kind: 'sessions'; readonly sessions: Uint8Array };
+  /** All sessions, by ID; the others have ended. */
+  | { readonly kind: 'sessions'; readonly sessions: readonly SharedSession[] };
 
-export type SharedSession = readonly [id: SessionId, timeoutMs: number, principal: Principal | null];
+/** The principal is encoded as in the log, so that it reads the same after a restore. */
+export type SharedSession = readonly [id: SessionId, timeoutMs: number, principal: Uint8Array | undefined];
 
 /** The state of the root that its descendants follow. */
 export interface Settings {

@@ -5,8 +5,9 @@ import {
   type EventPosition,
   isSystemMachine,
   type MachineId,
-  readMany,
+  readPrincipal,
   type SessionId,
+  writePrincipal,
 } from '../../toolkit/protocol/index.js';
 import type { Replica } from '../../toolkit/state-machine/index.js';
 import type { DeliveryNotice } from '../../toolkit/state-machine/replica/common/entry-result.js';
@@ -28,7 +29,9 @@ import type { SplitGroup } from './split-group.js';
 /** The name of the queue of events to the parent: see `EventSink.isFull`. */
 const TO_PARENT = 'parent';
 
-const toShared = ({ id, principal, timeoutMs }: Session): SharedSession => [id, timeoutMs, principal ?? null];
+function toShared({ id, principal, timeoutMs }: Session): SharedSession {
+  return [id, timeoutMs, principal && writePrincipal(new ByteWriter(), principal).finish()];
+}
 
 /**
  * Shares the state of the root with its descendants, so that clients see one group.
@@ -130,9 +133,7 @@ export class RootState implements EventSink {
     this.#split.getLink(child).isOutdated = false;
     this.#split.send(child, { kind: 'settings', index, settings });
     this.#split.send(child, { kind: 'pauses', order: this.#replica.get(Pauses).order });
-    const writer = new ByteWriter().u32(sessions.size);
-    for (const session of sessions.all()) writer.bytes(canonicalEncode(toShared(session)));
-    this.#split.send(child, { kind: 'sessions', sessions: writer.finish() });
+    this.#split.send(child, { kind: 'sessions', sessions: Array.from(sessions.all(), toShared) });
   }
 
   receiveFromParent(item: RootItem): void {
@@ -144,11 +145,9 @@ export class RootState implements EventSink {
       return this.updatePauses();
     }
     if (item.kind === 'sessions') {
-      const reader = new ByteReader(item.sessions);
-      const all = readMany(reader, () => canonicalDecode(reader.bytes()) as SharedSession);
-      const ids = new Set(all.map(([id]) => id));
+      const ids = new Set(item.sessions.map(([id]) => id));
       for (const { id } of Array.from(sessions.alive())) if (!ids.has(id)) sessions.end(id);
-      return all.forEach((session) => this.#addSession(session));
+      return item.sessions.forEach((session) => this.#addSession(session));
     }
     // First, because a removal restarts a split, whose child must not receive these settings before that.
     this.#replica.removals.follow((canonicalDecode(item.settings) as Settings).removals);
@@ -237,7 +236,7 @@ export class RootState implements EventSink {
     const { sessions } = this.#replica;
     if (id <= this.#split.state.lastSession) return;
     this.#split.state.lastSession = id;
-    this.sessionOpened(sessions.insert(id, timeoutMs, principal ?? undefined));
+    this.sessionOpened(sessions.insert(id, timeoutMs, principal && readPrincipal(new ByteReader(principal))));
   }
 
   #keepSettings(item: RootItem & { readonly kind: 'settings' }): void {
