@@ -29,7 +29,8 @@ export class Meter extends StateMachine {
   @qry show(): string { return [this.total, label.text, mode].join(' '); }
 }`,
   'program.ts': "import './src/setup.js'; export * from './src/generated/operations.js';",
-  'src/setup.ts': `import { label } from 'label'; label.text = 'feet'; units.factor = 3;`,
+  'src/setup.ts': `import { label } from 'label'; import { units } from 'units';
+label.text = 'feet'; units.factor = 3;`,
 };
 
 const NAP = `import { qry } from 'decoraft'; import { type Steps, Workflow, workflow } from 'decoraft/workflows';
