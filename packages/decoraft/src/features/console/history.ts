@@ -170,7 +170,7 @@ function shorten(text: string): string {
   return text.length > MAX_TEXT_LENGTH ? `${Buffer.from(text.slice(0, MAX_TEXT_LENGTH)).toString()}…` : text;
 }
 
-/** Gives each group a history. */
+/** Records the latest commands of each group, and forgets all of them at an erasure. */
 export const commandHistory: Feature = {
   name: 'console',
   attach({ replica }) {

@@ -1,4 +1,4 @@
-/** What the tools that read a backup need of the other features. They do not import those: a node passes its list. */
+/** Replays, restores and dumps need parts of features that they must not import. The node passes those parts to them. */
 import type { ErasureRecord, FailedCleanup } from '../../toolkit/protocol/index.js';
 import type { Replica } from '../../toolkit/state-machine/index.js';
 import type { FeatureClass } from '../../toolkit/state-machine/replica.js';

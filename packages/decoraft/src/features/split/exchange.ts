@@ -52,11 +52,10 @@ export class SplitExchange {
     const link = this.#split.getLink(group, lane);
     // The earlier messages for the same entities come with the hand-over.
     let waitsFor = this.#split.isReady || lane === 'state' ? undefined : 'the end of its split';
-    // The bytes of a part are a view of its entry, which the state must not retain.
-    const copies = parts.map((part) => ({ ...part, bytes: new Uint8Array(part.bytes) }));
-    for (const part of waitsFor === undefined ? copies : []) {
+    for (const part of waitsFor === undefined ? parts : []) {
       if (part.number <= link.received) continue;
-      const joined = join(link, part);
+      // The bytes of a part are a view of its entry, which the state must not retain.
+      const joined = join(link, { ...part, bytes: new Uint8Array(part.bytes) });
       if (part.isLast && joined.length > 0)
         waitsFor = this.#take(canonicalDecode(concatBytes(joined.map(({ bytes }) => bytes))) as Item, group);
       if (waitsFor !== undefined) break;
