@@ -73,7 +73,7 @@ export class Maintenance {
   /** Runs one random task that this run allows. Skips groups that cannot spare a node. */
   async run(): Promise<void> {
     const { cluster, faults, random, until, world } = this.#options;
-    // Until such a dial times out, one node cannot send to another, so the group is not healthy yet.
+    // Until such a dial ends, one node cannot send to another, so the group is not healthy yet.
     await until(() => !world.network.hasLostDial);
     const voters = cluster.leader?.raft?.status?.configuration.voters ?? [];
     const tasks = this.#tasks.filter(({ needs }) => needs.every((kind) => faults.has(kind)));

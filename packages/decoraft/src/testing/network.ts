@@ -163,6 +163,8 @@ export class SimulatedNetwork {
   readonly #opening = new Set<{ readonly call: Dial; readonly port: Port; readonly fail: () => void }>();
   /** Dials whose handshake a power cut has interrupted. Only their timeout ends them. */
   readonly #lostDials = new Set<Dial>();
+  /** Dials whose last SYN was lost, with their target machines. They try again after {@link REDIAL_MS}. */
+  readonly #retryingDials = new Map<Dial, string>();
   #dialled = 0;
 
   constructor(options: NetworkOptions) {
@@ -173,9 +175,13 @@ export class SimulatedNetwork {
     };
   }
 
-  /** Whether a process still waits for a handshake that a power cut has interrupted. */
+  /** Whether a process still waits for a handshake that an earlier fault has interrupted or delayed. */
   get hasLostDial(): boolean {
-    return [...this.#lostDials].some(({ options, process }) => process.isAlive && !options.signal.aborted);
+    const delayed = [...this.#retryingDials].filter(([{ machine }, target]) =>
+      this.#isReachable(machine, target),
+    );
+    const dials = [...this.#lostDials, ...delayed.map(([dial]) => dial)];
+    return dials.some(({ options, process }) => process.isAlive && !options.signal.aborted);
   }
 
   /** Starts a machine, so that its kernel responds, at this address if given. */
@@ -263,6 +269,10 @@ export class SimulatedNetwork {
     });
   }
 
+  #isReachable(machine: string, target: string): boolean {
+    return this.#up.has(target) && !this.links.isCut(machine, target) && !this.links.isCut(target, machine);
+  }
+
   /** Sends one SYN. Returns the time until the next attempt if it was lost. */
   #reach(
     call: Dial,
@@ -273,8 +283,11 @@ export class SimulatedNetwork {
     const { address, machine, process } = call;
     const target = this.#machines.get(address);
     if (target === undefined) return void process.schedule(0, 'unknown-host', fail);
-    if (!this.#up.has(target) || links.isCut(machine, target) || links.isCut(target, machine))
+    if (!this.#isReachable(machine, target)) {
+      this.#retryingDials.set(call, target);
       return REDIAL_MS;
+    }
+    this.#retryingDials.delete(call);
     const thereMs = links.latencyMs(machine, target);
     const port = this.#ports.get(address);
     if (!port?.process.isAlive || links.isRefused(machine, target)) {

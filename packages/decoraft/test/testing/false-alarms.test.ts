@@ -101,7 +101,7 @@ describe('the check of progress', () => {
 
 it('a rolling restart waits for a dial that a power cut has left without a response', () =>
   runScript(3, async (script) => {
-    const { cluster, pass, world } = script;
+    const { cluster, pass } = script;
     const dialer = cluster.nodes.find((node) => node !== cluster.leader)!;
     const target = cluster.nodes.findLast((node) => node !== cluster.leader)!;
     target.process!.pause();
@@ -111,17 +111,22 @@ it('a rolling restart waits for a dial that a power cut has left without a respo
     cluster.hold(target, 'power-cut');
     cluster.release(target);
     await pass(1_000);
-    const maintenance = new Maintenance({
-      world,
-      cluster,
-      operator: new Operator(world, cluster),
-      clients: [],
-      progress: createProgress(script),
-      faults: new Set(['kill']),
-      random: () => 0.9,
-      until: (isDone) => world.run(isDone),
-    });
-    await expect(maintenance.run()).resolves.toBeUndefined();
+    await expect(restartInTurn(script)).resolves.toBeUndefined();
+  }));
+
+it('a rolling restart waits for a dial whose SYN a partition has swallowed', () =>
+  runScript(3, async (script) => {
+    const { cluster, pass, world } = script;
+    const followers = cluster.nodes.filter((node) => node !== cluster.leader);
+    const ids: readonly string[] = followers.map(({ id }) => id);
+    const heal = world.network.links.cut((from, to) => ids.includes(from) && ids.includes(to));
+    for (const node of followers) {
+      cluster.hold(node, 'killed');
+      cluster.release(node);
+      await pass(50);
+    }
+    heal();
+    await expect(restartInTurn(script)).resolves.toBeUndefined();
   }));
 
 it('a node may delete the empty log of a learner that has crashed', { tags: 'slow' }, async () => {
@@ -143,6 +148,21 @@ it('a node may delete the empty log of a learner that has crashed', { tags: 'slo
   };
   await runScript(4, script, placement);
 });
+
+function restartInTurn(script: Script): Promise<void> {
+  const { cluster, world } = script;
+  const maintenance = new Maintenance({
+    world,
+    cluster,
+    operator: new Operator(world, cluster),
+    clients: [],
+    progress: createProgress(script),
+    faults: new Set(['kill']),
+    random: () => 0.9,
+    until: (isDone) => world.run(isDone),
+  });
+  return maintenance.run();
+}
 
 interface Script {
   readonly world: World;

@@ -51,6 +51,14 @@ export const SIMULATOR: readonly Mutation[] = [
     replace: '',
   },
   {
+    name: 'the simulator restarts a leader while a dial waits for its next SYN',
+    test: 'packages/decoraft/test/testing/false-alarms.test.ts',
+    title: 'a rolling restart waits for a dial whose SYN',
+    file: 'packages/decoraft/src/testing/network.ts',
+    find: '      this.#retryingDials.set(call, target);\n',
+    replace: '',
+  },
+  {
     name: 'the simulator blames a learner for deleting its empty log',
     test: 'packages/decoraft/test/testing/false-alarms.test.ts',
     title: 'may delete the empty log of a learner',
