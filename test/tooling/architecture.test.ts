@@ -182,6 +182,7 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   '@opentelemetry/api': ['entries'],
   esbuild: ['codegen'],
   'magic-string': ['codegen'],
+  chokidar: ['cli'],
   tinyglobby: ['codegen'],
   'ts-morph': ['codegen'],
   valibot: ['base', 'codegen'],

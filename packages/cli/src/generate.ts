@@ -14,16 +14,8 @@ import {
   staleFiles,
   writeFiles,
 } from '@decoraft/codegen';
-import {
-  existsSync,
-  type FSWatcher,
-  mkdirSync,
-  readdirSync,
-  readFileSync,
-  watch,
-  writeFileSync,
-} from 'node:fs';
-import { dirname, join, resolve } from 'pathe';
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { dirname, resolve } from 'pathe';
 import { DevLoop, type DevProgram } from './dev/loop.js';
 import { reportProblems, reportStale, reportWritten } from './report.js';
 import {
@@ -34,6 +26,7 @@ import {
   type Terminal,
   UsageError,
 } from './command.js';
+import { TreeWatcher } from './tree-watcher.js';
 
 export const GLOBS_HELP = `Default: ${DEFAULT_PATTERNS.join(', ')}, except in node_modules, dist and generated. The machines in decoraft.lock.json are always included.`;
 
@@ -180,103 +173,6 @@ function parseServed(text: string): ServedClass {
   throw new UsageError(`--serve ${text}: must be name=Class or name=entities(Class)`);
 }
 
-const IGNORED_DIRECTORIES: ReadonlySet<string> = new Set(['node_modules', 'dist', 'coverage']);
-
-export interface TreeListener {
-  /** A TypeScript or JSON file was added, changed or removed. */
-  changed(path: string): void;
-  /** A directory cannot be watched, for instance because the system's limit is reached. */
-  failed(error: unknown): void;
-}
-
-/**
- * Watches the directories of a tree one by one: Node's recursive watching would include node_modules and
- * differs between systems.
- */
-export class TreeWatcher {
-  readonly #listener: TreeListener;
-  readonly #watchers = new Map<string, FSWatcher>();
-  #ignored: ReadonlySet<string> = new Set();
-
-  constructor(listener: TreeListener) {
-    this.#listener = listener;
-  }
-
-  /** Watches a directory and its subdirectories, including those created later. */
-  watchTree(directory: string): void {
-    if (!this.#watchDirectory(directory)) return;
-    for (const name of listDirectories(directory)) this.watchTree(join(directory, name));
-  }
-
-  /** Watches the directories of these files, which may be outside the tree. */
-  watchFiles(paths: readonly string[]): void {
-    for (const path of paths) this.#watchDirectory(dirname(path));
-  }
-
-  /** Ignores changes to these files from now on: the generator writes them. */
-  ignore(paths: readonly string[]): void {
-    this.#ignored = new Set(paths);
-  }
-
-  close(): void {
-    for (const watcher of this.#watchers.values()) watcher.close();
-    this.#watchers.clear();
-  }
-
-  /** Returns false if the directory is already watched or cannot be watched. */
-  #watchDirectory(directory: string): boolean {
-    if (this.#watchers.has(directory)) return false;
-    try {
-      const watcher = watch(directory, (event, name) => this.#changed(directory, event, name));
-      watcher.on('error', (error) => this.#unwatch(directory, error));
-      this.#watchers.set(directory, watcher);
-      return true;
-    } catch (error) {
-      this.#unwatch(directory, error);
-      return false;
-    }
-  }
-
-  #changed(directory: string, event: string, name: string | null): void {
-    if (name === null) return this.#listener.changed(directory);
-    const path = join(directory, name);
-    if (this.#ignored.has(path)) return;
-    if (/\.([cm]?tsx?|json)$/.test(name)) return this.#listener.changed(path);
-    // Windows reports a `change` of a directory for each change within it.
-    if (event !== 'rename') return;
-    if (listDirectories(directory).includes(name)) {
-      this.watchTree(path);
-      // Files may have been created before the watcher started.
-      this.#listener.changed(path);
-    } else if (this.#watchers.has(path)) {
-      this.#unwatch(path);
-      this.#listener.changed(path);
-    }
-  }
-
-  /** Reports `error` unless it means that the directory was removed. */
-  #unwatch(directory: string, error?: unknown): void {
-    this.#watchers.get(directory)?.close();
-    this.#watchers.delete(directory);
-    const isRemoved =
-      error === undefined || ['ENOENT', 'EPERM'].includes((error as NodeJS.ErrnoException).code ?? '');
-    if (!isRemoved) this.#listener.failed(error);
-  }
-}
-
-function listDirectories(directory: string): readonly string[] {
-  try {
-    return readdirSync(directory, { withFileTypes: true })
-      .filter(
-        (entry) => entry.isDirectory() && !entry.name.startsWith('.') && !IGNORED_DIRECTORIES.has(entry.name),
-      )
-      .map((entry) => entry.name);
-  } catch {
-    // Removed in the meantime.
-    return [];
-  }
-}
-
 interface WatchOptions {
   /** Filters the changed paths. `inputs` are the files that the generator has last read. */
   readonly isRelevant?: (path: string, inputs: readonly string[]) => boolean;
@@ -290,7 +186,7 @@ export async function generateOnChange(
   { isRelevant = () => true, program }: WatchOptions = {},
 ): Promise<void> {
   let inputs: readonly string[] = [];
-  const watcher = new TreeWatcher({
+  const watcher = new TreeWatcher(terminal.cwd, {
     changed: (path) => {
       if (isRelevant(path, inputs)) loop.changed(path);
     },
@@ -308,10 +204,10 @@ export async function generateOnChange(
     offered: (names) => terminal.print(`Switching to the new code of ${names.join(', ')}`),
     failed: (message) => terminal.printError(`error: ${message}`),
   });
-  watcher.watchTree(terminal.cwd);
+  await watcher.ready;
   await loop.run(program);
   terminal.print('Watching for changes; press Ctrl+C to stop.');
   await terminal.untilInterrupted();
-  watcher.close();
+  await watcher.close();
   await loop.close();
 }
