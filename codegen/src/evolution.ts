@@ -19,7 +19,7 @@ import {
 } from './project.js';
 import { checkBuild, listSenders } from './releases/checks.js';
 import { listDistinct } from './releases/folder.js';
-import { toLinkParts } from './releases/links.js';
+import { toDeclarations } from './releases/declarations.js';
 import { openReleaseFolder } from './releases/location.js';
 import { checkMigrationTypes } from './releases/migration-checks.js';
 import type { CurrentMachine } from './releases/migrations.js';
@@ -61,7 +61,7 @@ export function planEvolution(models: readonly NamedClass[], options: EvolutionO
       ...now,
       model,
       previous,
-      links: toLinkParts(model.code.links, models),
+      declarations: toDeclarations(model.code, models),
       tsconfig: getGroup(model).tsconfig,
     };
   });

@@ -1,5 +1,5 @@
 import { stableHash } from 'decoraft/internal/base';
-import type { Fingerprint, Link, Sources } from 'decoraft/internal/protocol';
+import type { Fingerprint, IndexDeclaration, Link, Sources } from 'decoraft/internal/protocol';
 import type { Position } from './problem.js';
 import type { Definitions, TypeModel } from './type-model.js';
 
@@ -158,6 +158,9 @@ interface MigrationMember extends Pick<MigrateModel, 'from' | 'position'> {
 export interface CodeModel {
   /** Without the migration, which also depends on the releases. */
   readonly fingerprint: Fingerprint;
+  readonly isPartitioned: boolean;
+  /** The options of the indexes that have any, by their names. */
+  readonly indexOptions: Readonly<Record<string, IndexDeclaration>>;
   readonly migrate: {
     /** The hash of `migrate()`. */
     readonly hash: string;

@@ -29,8 +29,8 @@ test('a caller also records the subclasses of its receiver', { tags: 'slow' }, (
     'own/jar.machine.ts': `${JAR}\nexport class BigJar extends Jar {}`,
     'filler.machine.ts': createFiller(''),
   });
-  const { fingerprint } = run(workspace).builds.find(({ name }) => name === 'Filler')!.code;
-  expect(fingerprint['calls BigJar.add']).toBe('true');
+  const { declarations } = run(workspace).builds.find(({ name }) => name === 'Filler')!.code;
+  expect(declarations?.links).toContainEqual({ isLogged: true, receiver: 'BigJar', method: 'add' });
 });
 
 test('code that replicas run at different moments cannot use ref()', { tags: 'slow' }, () => {

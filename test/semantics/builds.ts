@@ -2,6 +2,7 @@
 import { cmd } from 'decoraft';
 import type { Steps } from 'decoraft/workflows';
 import { defineOperations, getDefinition } from 'decoraft/internal/state-machine';
+import { linkTo } from '../support/declarations.js';
 import { defineMigration, defineRelease } from '../support/releases.js';
 import { Booth, Errand, Journal, Purse, Relay } from './generated/operations.js';
 
@@ -53,14 +54,12 @@ defineRelease(LateErrand, FirstErrand);
 
 export class FirstBooth extends Booth {}
 defineRelease(FirstBooth, undefined, {
-  partitioned: 'true',
-  'table receipts.code': 'first',
-  'unique byName': 'true',
-  'count byTag': '2',
-  'global byCoins': 'true',
-  'calls Booth.book': 'cmd 289119886',
-  'calls Booth.byTag': 'qry 1924979805',
-  'calls Booth.read': 'qry 94791605',
+  parts: { 'table receipts.code': 'first' },
+  declarations: {
+    isPartitioned: true,
+    indexes: { byName: { isUnique: true }, byTag: { countPrefix: 2 }, byCoins: { isGlobal: true } },
+    links: ['book', 'byTag', 'read'].map((method) => linkTo('Booth', method)),
+  },
 });
 
 /** The ID and the fingerprint are those that the generator computed for the parent at the time of the recording. */

@@ -2,6 +2,7 @@
 import {
   BUNDLE_PART,
   type Code,
+  type Declarations,
   encodeOperationTable,
   type Fingerprint,
   INDEX_PART,
@@ -22,6 +23,11 @@ import {
 
 type Class = ReturnType<Release['load']>;
 
+interface Extras {
+  readonly parts?: Fingerprint;
+  readonly declarations?: Declarations;
+}
+
 /**
  * Defines a subclass with the table of its generated parent, but without a release. It runs from its source, without guards and
  * fresh modules. Only for a test that spies on the class, or that needs what only Decoraft's own machines may do.
@@ -34,11 +40,11 @@ export function defineUncompiled(type: Class): void {
 /**
  * Makes `type` the release after `older`, or the first. Its name stands for its code, apart from indexes.
  *
- * @param parts Further parts of its fingerprint.
+ * @param extras Further parts of its fingerprint, and its declarations.
  */
-export function defineRelease(type: Class, older?: Class, parts?: Fingerprint): void {
+export function defineRelease(type: Class, older?: Class, extras?: Extras): void {
   const { code, version = 1 } = older ? getDefinition(older).table : {};
-  define(type, older, version, code?.migrations ?? [], parts);
+  define(type, older, version, code?.migrations ?? [], extras);
 }
 
 /** Makes `type` the version after `older`. Its `migrate()` runs, if it has one. */
@@ -46,13 +52,13 @@ export function defineMigration(
   type: Class,
   older: Class,
   fields?: Pick<Migration, 'dropped' | 'renamed'>,
-  parts?: Fingerprint,
+  extras?: Extras,
 ): void {
   const by = 'migrate' in type.prototype && { by: 'self' };
   const { code, version = 1 } = getDefinition(older).table;
   const earlier =
     code?.migrations?.map((each) => (each.by === 'self' ? { ...each, by: code.id } : each)) ?? [];
-  define(type, older, version + 1, [...earlier, { from: getId(older), ...by, ...fields }], parts);
+  define(type, older, version + 1, [...earlier, { from: getId(older), ...by, ...fields }], extras);
 }
 
 /** Makes classes one release of an application. Must precede the definition of their next release. */
@@ -95,13 +101,14 @@ function define(
   older: Class | undefined,
   version: number,
   migrations: readonly Migration[],
-  parts?: Fingerprint,
+  extras?: Extras,
 ): void {
   const { table, takesArguments = false } = findDefinition(type);
   const releases = older ? listReleases(older) : [];
   const indexes = table.operations
     .filter(isIndex)
     .map(({ name }) => [INDEX_PART + name, `${version} ${findOwner(type, name).name}`]);
+  const declarations = extras?.declarations;
   const code: Code = {
     id: type.name,
     release: releases.length + 1,
@@ -109,8 +116,9 @@ function define(
       hooks: type.name,
       ...(isWorkflow(table) && { 'command start': type.name }),
       ...Object.fromEntries(indexes),
-      ...parts,
+      ...extras?.parts,
     },
+    ...(declarations && { declarations }),
     migrations,
   };
   defineOperations(type, { ...table, version }, { code, releases, takesArguments });

@@ -51,7 +51,7 @@ export class Ladder extends StateMachine {
     return { ...this.joined(page), ...this.ownRows(page) };
   }
 }
-defineRelease(defineOperations(Ladder, TABLE), undefined, { 'table rows.rank': 'rising' });
+defineRelease(defineOperations(Ladder, TABLE), undefined, { parts: { 'table rows.rank': 'rising' } });
 
 export class ReversedLadder extends Ladder {
   protected override rows = table<number, number, 'rank'>({ indexes: { rank: (rank) => -rank } });
@@ -60,7 +60,7 @@ export class ReversedLadder extends Ladder {
     return { key: -this.rank };
   }
 }
-defineRelease(ReversedLadder, Ladder, { 'table rows.rank': 'falling' });
+defineRelease(ReversedLadder, Ladder, { parts: { 'table rows.rank': 'falling' } });
 
 export class LadderClient extends MachineClient {
   protected static override readonly table = TABLE;

@@ -3,35 +3,35 @@
 import * as external0 from 'decoraft';
 import * as external1 from 'decoraft/generated/server';
 import { Application } from 'decoraft/generated/server';
-import { read as release1_858fd01ad5cd } from '../releases/0001-858fd01ad5cd.release.js';
+import { read as release2_42a2f7e64ebb } from '../releases/0002-42a2f7e64ebb.release.js';
 import { read as part_f87d8da317d6 } from '../releases/parts/brand-class.f87d8da317d6.release.js';
-import { read as part_70bc77dd33f3 } from '../releases/parts/category-class.70bc77dd33f3.release.js';
-import { read as part_4ec9fea67cef } from '../releases/parts/category-machine-ts.4ec9fea67cef.release.js';
+import { read as part_53d77c5564e2 } from '../releases/parts/category-class.53d77c5564e2.release.js';
+import { read as part_c05d5174a4fd } from '../releases/parts/category-machine-ts.c05d5174a4fd.release.js';
 import { read as part_16ec7929d1de } from '../releases/parts/listing-class.16ec7929d1de.release.js';
-import { read as part_187ddc632d14 } from '../releases/parts/market-machine-ts.187ddc632d14.release.js';
-import { read as part_0144d34019f3 } from '../releases/parts/member-class.0144d34019f3.release.js';
+import { read as part_e710cf412e2c } from '../releases/parts/market-machine-ts.e710cf412e2c.release.js';
+import { read as part_fac852fb7188 } from '../releases/parts/member-class.fac852fb7188.release.js';
 import { read as part_667acd29f9ff } from '../releases/parts/outlet-class.667acd29f9ff.release.js';
 import { read as part_b24e9b83925c } from '../releases/parts/wish-list-class.b24e9b83925c.release.js';
 
 export const application: Application = new Application({
   name: 'decoraft-application-peers',
-  id: '858fd01ad5cd',
-  number: 1,
+  id: '42a2f7e64ebb',
+  number: 2,
   externals: {
     'decoraft': external0,
     'decoraft/generated/server': external1,
   },
   manifests: [
-    release1_858fd01ad5cd,
+    release2_42a2f7e64ebb,
   ],
   parts: {
     'f87d8da317d6': part_f87d8da317d6,
-    '70bc77dd33f3': part_70bc77dd33f3,
+    '53d77c5564e2': part_53d77c5564e2,
     '16ec7929d1de': part_16ec7929d1de,
-    '0144d34019f3': part_0144d34019f3,
+    'fac852fb7188': part_fac852fb7188,
     '667acd29f9ff': part_667acd29f9ff,
     'b24e9b83925c': part_b24e9b83925c,
-    '187ddc632d14': part_187ddc632d14,
-    '4ec9fea67cef': part_4ec9fea67cef,
+    'e710cf412e2c': part_e710cf412e2c,
+    'c05d5174a4fd': part_c05d5174a4fd,
   },
 });

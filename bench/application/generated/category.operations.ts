@@ -7,12 +7,24 @@ import { TABLE } from './category.table.js';
 
 export const Category: typeof Source = defineOperations(Source, TABLE, {
   ...application.getFacts('Category', {
-    id: 'b1a225b3dac4',
+    id: '0e2b66559693',
     fingerprint: {
       hooks: 'd08928d98354',
-      'reads Listing.byCategory': 'true',
-      'reads Member.getProfile': 'true',
       bundle: '329d9e4db59f',
+    },
+    declarations: {
+      links: [
+        {
+          isLogged: false,
+          receiver: 'Listing',
+          method: 'byCategory',
+        },
+        {
+          isLogged: false,
+          receiver: 'Member',
+          method: 'getProfile',
+        },
+      ],
     },
   }),
   receiverNames: [

@@ -17,7 +17,7 @@ export const Member: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   ...application.getFacts('Member', {
-    id: '2016cd52c3db',
+    id: '6f694db83a1a',
     fingerprint: {
       'command addPayment': '8cc167bb6edd',
       'command pay': 'cbe4f8bfdf42',
@@ -25,8 +25,16 @@ export const Member: typeof Source = defineOperations(Source, TABLE, {
       'field payments': '02d9d3d3dac6',
       'field profile': '8d0c96068761',
       hooks: 'd08928d98354',
-      'calls Member.addPayment': 'true',
       bundle: '8c4c54d8cd3a',
+    },
+    declarations: {
+      links: [
+        {
+          isLogged: true,
+          receiver: 'Member',
+          method: 'addPayment',
+        },
+      ],
     },
   }),
   receiverNames: [

@@ -3,27 +3,27 @@
 import * as external0 from 'decoraft';
 import * as external1 from 'decoraft/generated/server';
 import { Application } from 'decoraft/generated/server';
-import { read as release1_fbc850262b6a } from '../releases/0001-fbc850262b6a.release.js';
-import { read as part_16b6957d1a0a } from '../releases/parts/chore-class.16b6957d1a0a.release.js';
-import { read as part_120ef180e896 } from '../releases/parts/chores-machine-ts.120ef180e896.release.js';
-import { read as part_71f35b92183a } from '../releases/parts/squad-class.71f35b92183a.release.js';
+import { read as release2_d92266ec1f90 } from '../releases/0002-d92266ec1f90.release.js';
+import { read as part_6289605c3a32 } from '../releases/parts/chore-class.6289605c3a32.release.js';
+import { read as part_38fe6ff93f34 } from '../releases/parts/chores-machine-ts.38fe6ff93f34.release.js';
+import { read as part_0151ad464fc3 } from '../releases/parts/squad-class.0151ad464fc3.release.js';
 import { read as part_22922928986f } from '../releases/parts/teammate-class.22922928986f.release.js';
 
 export const application: Application = new Application({
   name: 'decoraft-online',
-  id: 'fbc850262b6a',
-  number: 1,
+  id: 'd92266ec1f90',
+  number: 2,
   externals: {
     'decoraft': external0,
     'decoraft/generated/server': external1,
   },
   manifests: [
-    release1_fbc850262b6a,
+    release2_d92266ec1f90,
   ],
   parts: {
-    '16b6957d1a0a': part_16b6957d1a0a,
-    '71f35b92183a': part_71f35b92183a,
+    '6289605c3a32': part_6289605c3a32,
+    '0151ad464fc3': part_0151ad464fc3,
     '22922928986f': part_22922928986f,
-    '120ef180e896': part_120ef180e896,
+    '38fe6ff93f34': part_38fe6ff93f34,
   },
 });

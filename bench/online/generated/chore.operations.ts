@@ -14,7 +14,7 @@ export const Chore: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   ...application.getFacts('Chore', {
-    id: '9c385fd2b906',
+    id: '54165f3ebe66',
     fingerprint: {
       access: 'd2e389fd4c98',
       'command write': '8d9b46fb3499',
@@ -23,9 +23,21 @@ export const Chore: typeof Source = defineOperations(Source, TABLE, {
       'field text': 'b133ce779030',
       hooks: '3fe719d822a9',
       'index bySquad': 'c40c987724c5',
-      'calls Squad.has': 'true',
-      'reads Teammate.getName': 'true',
       bundle: '2793a30db4fa',
+    },
+    declarations: {
+      links: [
+        {
+          isLogged: true,
+          receiver: 'Squad',
+          method: 'has',
+        },
+        {
+          isLogged: false,
+          receiver: 'Teammate',
+          method: 'getName',
+        },
+      ],
     },
   }),
   receiverNames: [

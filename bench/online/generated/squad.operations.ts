@@ -12,15 +12,27 @@ export const Squad: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   ...application.getFacts('Squad', {
-    id: 'e5b419ce64ee',
+    id: 'd16c20088787',
     fingerprint: {
       access: 'e281d1e6a23f',
       'command setMembers': '2cfa5d8c26b9',
       'field members': '1820c4e8f66d',
       hooks: 'abf249ce5e62',
-      'reads Chore.bySquad': 'true',
-      'reads Chore.read': 'true',
       bundle: '59492016f77e',
+    },
+    declarations: {
+      links: [
+        {
+          isLogged: false,
+          receiver: 'Chore',
+          method: 'bySquad',
+        },
+        {
+          isLogged: false,
+          receiver: 'Chore',
+          method: 'read',
+        },
+      ],
     },
   }),
   receiverNames: [

@@ -60,9 +60,10 @@ export function createFacts({ code, model }: Build): Omit<ClassDescription, 'tab
     ...(dropsTable && { dropsTable }),
     ...(by && { by }),
   }));
+  const { declarations, fingerprint, id } = code;
   return {
     ...(state && { state }),
-    code: { id: code.id, fingerprint: code.fingerprint, ...(migrations && { migrations }) },
+    code: { id, fingerprint, ...(declarations && { declarations }), ...(migrations && { migrations }) },
     ...(model.code.takesArguments && { takesArguments: true }),
   };
 }

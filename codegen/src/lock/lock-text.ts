@@ -242,10 +242,25 @@ const CALLED_SERVICE = v.object({
   types: TEXTS,
 });
 
+const INDEX_DECLARATION = v.object({
+  isUnique: v.exactOptional(v.literal(true)),
+  isGlobal: v.exactOptional(v.literal(true)),
+  countPrefix: v.exactOptional(v.number()),
+});
+
+const DECLARATIONS = v.object({
+  isPartitioned: v.exactOptional(v.literal(true)),
+  links: v.exactOptional(
+    v.array(v.object({ isLogged: v.boolean(), receiver: v.string(), method: v.string() })),
+  ),
+  indexes: v.exactOptional(v.record(v.string(), INDEX_DECLARATION)),
+});
+
 const CODE = v.object({
   key: v.exactOptional(v.string()),
   id: ID,
   fingerprint: TEXTS,
+  declarations: v.exactOptional(DECLARATIONS),
   migrations: v.exactOptional(v.array(MIGRATION)),
   queries: v.string(),
   defers: v.array(v.string()),

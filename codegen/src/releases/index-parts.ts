@@ -5,14 +5,13 @@
  */
 import {
   carryFields,
-  COUNT_PART,
   findTableSchema,
   type Fingerprint,
+  getIndexDeclaration,
   INDEX_PART,
   isLocalIndex,
   type Schema,
   toTableIndexPart,
-  UNIQUE_PART,
 } from 'decoraft/internal/protocol';
 import { digest } from '../digest.js';
 import type { LockedClass, LockedMachine, LockedMigration } from '../lock/lock.js';
@@ -90,9 +89,7 @@ export function listIndexBuilds(older: LockedMachine, now: LockedMachine): reado
   const before = older.code.fingerprint;
   const after = now.code.fingerprint;
   const ofEntities = listNames(after, INDEX_PART).filter(
-    (name) =>
-      [INDEX_PART, UNIQUE_PART, COUNT_PART].some((part) => before[part + name] !== after[part + name]) ||
-      isLocalIndex(older, name) !== isLocalIndex(now, name),
+    (name) => describeIndex(older, name) !== describeIndex(now, name),
   );
   const { migrations = [] } = now.code;
   const steps = migrations.slice(older.version - 1);
@@ -110,6 +107,17 @@ export function listIndexBuilds(older: LockedMachine, now: LockedMachine): reado
       .map((name) => `${table}.${name}`);
   });
   return [...ofEntities, ...ofTables].map((name) => `${now.name}.${name}`);
+}
+
+/** Returns a text that changes with the entries of an index over entities. */
+function describeIndex(machine: LockedMachine, name: string): string {
+  const { countPrefix, isUnique } = getIndexDeclaration(machine, name);
+  return digest(
+    machine.code.fingerprint[INDEX_PART + name],
+    isUnique,
+    countPrefix,
+    isLocalIndex(machine, name),
+  );
 }
 
 const listTables = ({ fields }: LockedClass): readonly string[] =>

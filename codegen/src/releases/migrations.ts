@@ -1,5 +1,5 @@
 import { compareText } from 'decoraft/internal/base';
-import { type Fingerprint, schemaText } from 'decoraft/internal/protocol';
+import { type Declarations, schemaText } from 'decoraft/internal/protocol';
 import { digest } from '../digest.js';
 import {
   type CurrentClass,
@@ -15,8 +15,7 @@ import { classifyTables, findStateLosses } from './losses.js';
 
 export type CurrentMachine = CurrentClass & {
   readonly model: NamedMachine;
-  /** The result of `toLinkParts`. */
-  readonly links: Fingerprint;
+  readonly declarations: Declarations | undefined;
   /** Its entry in the lock: the class as it was generated last. */
   readonly previous: LockedMachine | undefined;
   readonly tsconfig: string | undefined;

@@ -170,6 +170,7 @@ function planBuild(now: CurrentMachine, { draftId, key, releases }: Past, option
     ...(key !== now.name && { key }),
     id,
     fingerprint,
+    ...(now.declarations && { declarations: now.declarations }),
     ...(version > 1 && { migrations }),
     queries,
     defers: now.model.code.defers,
@@ -192,7 +193,6 @@ function identify(now: CurrentMachine, migrations: readonly LockedMigration[], b
   const fingerprint = {
     ...now.model.code.fingerprint,
     ...hashIndexes(now, now.model.code, migrations),
-    ...now.links,
     ...(version > 1 && { migration }),
     [BUNDLE_PART]: bundle,
   };
@@ -200,7 +200,7 @@ function identify(now: CurrentMachine, migrations: readonly LockedMigration[], b
   return {
     version,
     fingerprint,
-    id: digest(fingerprint, owners, describeOperations(now), describeState(now)),
+    id: digest({ ...fingerprint, ...now.declarations }, owners, describeOperations(now), describeState(now)),
   };
 }
 

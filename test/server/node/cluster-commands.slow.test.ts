@@ -1,6 +1,5 @@
 import { connect } from 'decoraft/client';
 import { createDeferred, noopLogger } from 'decoraft/internal/base';
-import { UNIQUE_PART } from 'decoraft/internal/protocol';
 import {
   createSecret,
   createToken,
@@ -73,7 +72,7 @@ async function startCluster(ids: readonly string[], options: Partial<NodeOptions
 
 it('names a unique index in the status until its duplicates are resolved', async () => {
   class Unique extends Ranked {}
-  defineRelease(Unique, Ranked, { [`${UNIQUE_PART}ranking`]: '' });
+  defineRelease(Unique, Ranked, { declarations: { indexes: { ranking: { isUnique: true } } } });
   const peers = await freePeers(['a']);
   const options = { id: 'a', peers, dataDir: createDirectory() };
   vi.stubEnv('DECORAFT_SECRET', secret);

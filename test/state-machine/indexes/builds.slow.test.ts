@@ -6,7 +6,6 @@ import {
   mergePages,
   type PartPage,
   type RollbackRequest,
-  UNIQUE_PART,
 } from 'decoraft/internal/protocol';
 import { decodeValue } from 'decoraft/internal/rpc';
 import { describe, expect, it } from 'vitest';
@@ -59,7 +58,7 @@ const countUp = (first: number, length: number) => Array.from({ length }, (_, at
 
 describe('a release with a new index', () => {
   class Unique extends Ranked {}
-  defineRelease(Unique, Ranked, { [`${UNIQUE_PART}ranking`]: '' });
+  defineRelease(Unique, Ranked, { declarations: { indexes: { ranking: { isUnique: true } } } });
 
   it('switches at once if there is little data', () => {
     const log = new ScoreLog(Ranked, Score, 3);

@@ -1,12 +1,6 @@
 import type { StateMachine } from 'decoraft';
 import { Split } from 'decoraft/internal/features/split';
-import {
-  type IndexRange,
-  machineId,
-  mergePages,
-  type PartPage,
-  UNIQUE_PART,
-} from 'decoraft/internal/protocol';
+import { type IndexRange, machineId, mergePages, type PartPage } from 'decoraft/internal/protocol';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
 import { DEFAULT_QUOTAS } from 'decoraft/internal/rpc/server';
 import type { Replica } from 'decoraft/internal/state-machine';
@@ -103,8 +97,10 @@ describe('during a build, the parts of a split', () => {
       }
     }
     class Unique extends ByTenant {}
-    defineRelease(ByTenant, undefined, { partitioned: 'true' });
-    defineRelease(Unique, ByTenant, { partitioned: 'true', [`${UNIQUE_PART}ranking`]: '' });
+    defineRelease(ByTenant, undefined, { declarations: { isPartitioned: true } });
+    defineRelease(Unique, ByTenant, {
+      declarations: { isPartitioned: true, indexes: { ranking: { isUnique: true } } },
+    });
     const [twin, other] = [`${MOVES}/twin`, `${MOVES}/other`];
     const listReleases = (...logs: GroupLog[]) => logs.map((log) => describeRelease(log).release);
 

@@ -2,7 +2,6 @@
 import { type AccessRule, cmd, qry, ref, StateMachine } from 'decoraft';
 import { MachineClient } from 'decoraft/generated/client';
 import { defineOperations } from 'decoraft/generated/server';
-import { UNIQUE_PART } from 'decoraft/internal/protocol';
 import { entities } from 'decoraft/server';
 import { expect, it, onTestFinished } from 'vitest';
 import { Ranked, Score, ScoreClient } from '../indexes/scores.js';
@@ -61,7 +60,7 @@ class NewScore extends Ranked {
     OldScore.prototype.add.call(this, points);
   }
 }
-defineRelease(NewScore, OldScore, { [`${UNIQUE_PART}ranking`]: '' });
+defineRelease(NewScore, OldScore, { declarations: { indexes: { ranking: { isUnique: true } } } });
 joinRelease('contest', 2, NewScore, Judge);
 
 const createOld = () => ({ scores: entities(OldScore) });

@@ -9,6 +9,7 @@ import { Workspace } from '../../../packages/cli/test/command.js';
 import { Account } from '../repair/linked-accounts.js';
 import { MOVES, STAYS } from '../split/support.js';
 import { freePeers, until } from '../../support/node-process.js';
+import { linkTo } from '../../support/declarations.js';
 import { defineRelease } from '../../support/releases.js';
 import { call } from '../../rigs/swarm/feature.js';
 
@@ -25,9 +26,9 @@ class GreedyAccount extends FairAccount {
   }
 }
 
-const PARTS = { 'calls Account.deposit': '*', partitioned: 'true' };
-defineRelease(FairAccount, undefined, PARTS);
-defineRelease(GreedyAccount, FairAccount, PARTS);
+const EXTRAS = { declarations: { isPartitioned: true, links: [linkTo('Account', 'deposit')] } } as const;
+defineRelease(FairAccount, undefined, EXTRAS);
+defineRelease(GreedyAccount, FairAccount, EXTRAS);
 
 it.for(['before', 'after'])(
   'repairs whole transfers in each part, if the split comes %s the bad release',

@@ -44,8 +44,13 @@ describe('a partitioned class', () => {
   );
 
   it('prevents a split with a global unique index', () => {
-    const fingerprint = { partitioned: 'true', 'unique byMail': 'true', 'global byMail': 'true' };
-    expect(findSplitObstacle({ code: { id: '', release: 1, fingerprint } })).toContain('unique index byMail');
+    const declarations = {
+      isPartitioned: true,
+      indexes: { byMail: { isUnique: true, isGlobal: true } },
+    } as const;
+    expect(findSplitObstacle({ code: { id: '', release: 1, fingerprint: {}, declarations } })).toContain(
+      'unique index byMail',
+    );
   });
 
   it('cannot be a single machine', () => {
@@ -57,7 +62,7 @@ describe('a class with data', () => {
   class OldMemo extends Memo {}
   class NewMemo extends OldMemo {}
   defineRelease(OldMemo);
-  defineRelease(NewMemo, OldMemo, { partitioned: 'true' });
+  defineRelease(NewMemo, OldMemo, { declarations: { isPartitioned: true } });
   const createBuild = (type = NewMemo) => createReplica({ memos: entities(type) });
   const deploy = (log: GroupLog, type: typeof Memo) =>
     log.append({ ...createBuild(type).upgrades.createFirstProposal(), onlyFirst: false });
@@ -115,7 +120,7 @@ describe('a class with data', () => {
     class OldTill extends Till {}
     class NewTill extends OldTill {}
     defineRelease(OldTill);
-    defineRelease(NewTill, OldTill, { partitioned: 'true' });
+    defineRelease(NewTill, OldTill, { declarations: { isPartitioned: true } });
     const replica = createReplica({ tills: entities(NewTill) });
     const log = new SharedLog([replica], undefined, createReplica({ tills: entities(OldTill) }));
     log.call('tills.book', 'acme/1', 5);

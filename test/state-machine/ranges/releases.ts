@@ -14,4 +14,4 @@ export class PartitionedFolder extends Folder {}
 
 defineRelease(FirstFolder);
 defineRelease(ReversedFolder, FirstFolder);
-defineRelease(PartitionedFolder, undefined, { partitioned: 'true' });
+defineRelease(PartitionedFolder, undefined, { declarations: { isPartitioned: true } });

@@ -1,6 +1,6 @@
 import { type AccessRule, cmd, event, index, qry, ref, StateMachine, sub, table } from 'decoraft';
 import { defineOperations } from 'decoraft/internal/state-machine';
-import { addParts } from '../../support/fingerprint-parts.js';
+import { addDeclarations, linkTo } from '../../support/declarations.js';
 import { defineRelease } from '../../support/releases.js';
 import { ATTEMPTS, createShelves, type Shelves } from './attempts.js';
 
@@ -121,5 +121,5 @@ const KEYED_OPERATIONS = `${OPERATIONS}qry byCount($range: { limit: number }): u
 for (const type of [Vault, KeyedVault, PrivateVault]) {
   defineOperations(type, `\nmachine ${type.name}${type === Vault ? OPERATIONS : KEYED_OPERATIONS}`);
   defineRelease(type);
-  addParts(type, { 'calls Vault.attempt': '*' });
+  addDeclarations(type, { links: [linkTo('Vault', 'attempt')] });
 }

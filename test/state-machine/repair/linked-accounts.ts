@@ -1,6 +1,6 @@
 import { cmd, index, qry, ref, StateMachine, table } from 'decoraft';
 import { defineOperations } from 'decoraft/internal/state-machine';
-import { addParts } from '../../support/fingerprint-parts.js';
+import { addDeclarations, linkTo } from '../../support/declarations.js';
 import { defineRelease } from '../../support/releases.js';
 
 const open = (key: string) => ref.asSystem(Account, 'accounts', key);
@@ -94,11 +94,12 @@ export class BadAccount extends Account {
   @cmd override swapNames(): void {}
 }
 
-const PARTS = { 'calls Account.deposit': '*', 'unique byName': 'true' };
+const links = [linkTo('Account', 'deposit')];
+const indexes = { byName: { isUnique: true } } as const;
 defineRelease(Account);
-addParts(Account, PARTS);
+addDeclarations(Account, { links, indexes });
 defineRelease(BadAccount, Account);
-addParts(BadAccount, PARTS);
+addDeclarations(BadAccount, { links, indexes });
 
 /** A single machine that pays into accounts. */
 class Treasury extends StateMachine {
@@ -121,6 +122,6 @@ export class BadTreasury extends Treasury {
 }
 
 defineRelease(defineOperations(Treasury, 'machine Treasury\ncmd grant(to: string, cents: number): void\n'));
-addParts(Treasury, { 'calls Account.deposit': '*' });
+addDeclarations(Treasury, { links });
 defineRelease(BadTreasury, Treasury);
-addParts(BadTreasury, { 'calls Account.deposit': '*' });
+addDeclarations(BadTreasury, { links });

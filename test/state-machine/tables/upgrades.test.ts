@@ -322,8 +322,8 @@ describe('duplicates in a Map that moves into a table', () => {
         return { offers: prices };
       }
     }
-    defineMigration(define(Failing), InHeap, {}, { migration: 'failing' });
-    defineRelease(define(Filling, 'offers'), Failing, { migration: 'repaired' });
+    defineMigration(define(Failing), InHeap, {}, { parts: { migration: 'failing' } });
+    defineRelease(define(Filling, 'offers'), Failing, { parts: { migration: 'repaired' } });
     const log = new TableLog<Any>(() => entities(InHeap));
     log.key = 'z';
     log.run(fill);

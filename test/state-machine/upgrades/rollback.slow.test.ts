@@ -81,9 +81,9 @@ it('refuses a build without the old release, whose class would reset the new fie
 
 it('refuses a build whose commands are the same, but whose other code differs', async () => {
   class BundledTill extends Till {}
-  defineRelease(BundledTill, Till, { [BUNDLE_PART]: 'first' });
+  defineRelease(BundledTill, Till, { parts: { [BUNDLE_PART]: 'first' } });
   class RebundledTill extends Till {}
-  defineRelease(RebundledTill, Till, { [BUNDLE_PART]: 'second', hooks: BundledTill.name });
+  defineRelease(RebundledTill, Till, { parts: { [BUNDLE_PART]: 'second', hooks: BundledTill.name } });
   const { cluster, deploy, runAll } = await start(BundledTill);
   await runAll('sell');
   await deploy(RebundledTill, 'c');

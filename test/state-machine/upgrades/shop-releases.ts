@@ -1,4 +1,5 @@
 /** The releases of an application with several classes. `sell` and `price` return the number of the release. */
+import { linkTo } from '../../support/declarations.js';
 import { cmd, qry, ref, StateMachine } from 'decoraft';
 import { defineOperations } from 'decoraft/generated/server';
 import { entities } from 'decoraft/server';
@@ -80,7 +81,7 @@ export function releaseShop(
       defineRelease(
         type,
         older?.classes[name],
-        addsLink && name === 'carts' ? { 'calls Seller.sell': 'true' } : {},
+        addsLink && name === 'carts' ? { declarations: { links: [linkTo('Seller', 'sell')] } } : {},
       );
     }
     joinRelease('shop', release, type);

@@ -16,7 +16,7 @@
 import {
   hashSource,
   INDEX_PART,
-  PARTITIONED_PART,
+  type IndexDeclaration,
   toTableIndexPart,
   type Link,
 } from 'decoraft/internal/protocol';
@@ -53,6 +53,8 @@ const BUILT_IN_HOOKS = ['$rebuildIndexes', '$shallowCollections', '$commandsThat
 
 export const NO_CODE: CodeModel = {
   fingerprint: {},
+  isPartitioned: false,
+  indexOptions: {},
   migrate: { hash: '', names: new Set(), mayChangeObjects: false },
   indexed: {},
   queries: '',
@@ -115,11 +117,11 @@ export class FingerprintReader {
     const partitions = readPartitions(members);
     const links = listLinks(units, whole.units);
     return {
-      fingerprint: {
-        ...Object.fromEntries([...parts.keys()].toSorted().map((name) => [name, parts.get(name)!.hash])),
-        ...indexes.parts,
-        ...partitions.parts,
-      },
+      fingerprint: Object.fromEntries(
+        [...parts.keys()].toSorted().map((name) => [name, parts.get(name)!.hash]),
+      ),
+      isPartitioned: partitions.isPartitioned,
+      indexOptions: indexes.optionsByIndex,
       links,
       receiverNames: [...new Set(allUnits.flatMap(({ receiverNames }) => receiverNames))].toSorted(),
       misuses: [
@@ -289,21 +291,21 @@ function findMisplacedRefs(
     .map((name) => ({ code: 'ref-misplaced', member: name || 'constructor' }));
 }
 
-/** Returns the parts of the fingerprint for the options of all indexes, and the mistakes in their declarations. */
+/** Returns the options of all indexes, and the mistakes in their declarations. */
 function readIndexDeclarations(
   { members: operations, state }: Machine,
   members: Members,
   checker: ts.TypeChecker,
 ) {
   const misuses: Misuse[] = [];
-  const parts: Record<string, string> = {};
+  const optionsByIndex: Record<string, IndexDeclaration> = {};
   for (const { name } of operations.filter(isIndexMember)) {
     const declarations = members.find(name);
     // An override without a decorator keeps the options.
     const decorated = declarations.find((node) => ts.canHaveDecorators(node) && ts.getDecorators(node));
-    const options = decorated ? readIndexOptions(name, decorated, checker) : {};
-    Object.assign(parts, options);
+    const options = decorated ? readIndexOptions(decorated, checker) : {};
     if (!options) misuses.push({ code: 'index-option', member: name });
+    else if (Object.keys(options).length > 0) optionsByIndex[name] = options;
     if (declarations.some((node) => hasListAsEntityKey(node, checker)))
       misuses.push({ code: 'index-key-list', member: name });
   }
@@ -311,15 +313,15 @@ function readIndexDeclarations(
     for (const [name, node] of findTableIndexes(table, members))
       if (hasListAsRowKey(node, checker))
         misuses.push({ code: 'index-key-list', member: `${table}.${name}` });
-  return { misuses, parts };
+  return { misuses, optionsByIndex };
 }
 
 /** The same for `static partitioned`. The declaration of a subclass hides that of its base. */
 function readPartitions(members: Members) {
-  const declaration = members.find(PARTITIONED_PART).find(isStatic);
+  const declaration = members.find('partitioned').find(isStatic);
   const value = declaration && ts.isPropertyDeclaration(declaration) ? declaration.initializer : undefined;
   const text = declaration ? value && unwrap(value).getText() : 'false';
   const isLiteral = text === 'true' || text === 'false';
-  const misuses: Misuse[] = isLiteral ? [] : [{ code: 'partitioned-literal', member: PARTITIONED_PART }];
-  return { misuses, parts: text === 'true' ? { [PARTITIONED_PART]: text } : undefined };
+  const misuses: Misuse[] = isLiteral ? [] : [{ code: 'partitioned-literal', member: 'partitioned' }];
+  return { misuses, isPartitioned: text === 'true' };
 }

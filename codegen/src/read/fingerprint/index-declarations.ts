@@ -1,22 +1,12 @@
 /** Reads the options of indexes, and finds a key that its author has probably meant as several keys. */
-import {
-  COUNT_PART,
-  type Fingerprint,
-  GLOBAL_PART,
-  MAX_COUNT_PREFIX,
-  UNIQUE_PART,
-} from 'decoraft/internal/protocol';
+import { type IndexDeclaration, MAX_COUNT_PREFIX } from 'decoraft/internal/protocol';
 import { ts } from 'ts-morph';
 import { readProperties } from '../table-reader.js';
 import { unwrap } from './syntax.js';
 import { findOption } from './unit.js';
 
-/** Returns the parts of the fingerprint for the options of an `@index`; `undefined` if one is not a valid literal. */
-export function readIndexOptions(
-  name: string,
-  member: ts.Node,
-  checker: ts.TypeChecker,
-): Fingerprint | undefined {
+/** Returns the options of an `@index`; `undefined` if one is not a valid literal. */
+export function readIndexOptions(member: ts.Node, checker: ts.TypeChecker): IndexDeclaration | undefined {
   const unique = readLiteral(member, 'unique') ?? 'false';
   const global = readLiteral(member, 'global') ?? 'false';
   const count = readLiteral(member, 'countPrefix');
@@ -24,9 +14,9 @@ export function readIndexOptions(
   const areFlagsValid = [unique, global].every((flag) => flag === 'true' || flag === 'false');
   if (!areFlagsValid || !isCountValid || hasHiddenOptions(member, checker)) return undefined;
   return {
-    ...(unique === 'true' && { [UNIQUE_PART + name]: unique }),
-    ...(global === 'true' && { [GLOBAL_PART + name]: global }),
-    ...(count !== undefined && { [COUNT_PART + name]: count }),
+    ...(unique === 'true' && { isUnique: true }),
+    ...(global === 'true' && { isGlobal: true }),
+    ...(count !== undefined && { countPrefix: Number(count) }),
   };
 }
 

@@ -3,45 +3,45 @@
 import * as external0 from 'decoraft';
 import * as external1 from 'decoraft/generated/server';
 import { Application } from 'decoraft/generated/server';
-import { read as release1_832eec1a8cc0 } from '../releases/0001-832eec1a8cc0.release.js';
-import { read as part_bade4e4f17af } from '../releases/parts/article-class.bade4e4f17af.release.js';
-import { read as part_2bb19f50cf6e } from '../releases/parts/article-machine-ts.2bb19f50cf6e.release.js';
-import { read as part_bd18db2d898d } from '../releases/parts/favorite-class.bd18db2d898d.release.js';
-import { read as part_62babff04f5f } from '../releases/parts/favorite-machine-ts.62babff04f5f.release.js';
-import { read as part_85d1b59540b9 } from '../releases/parts/refusal-ts.85d1b59540b9.release.js';
+import { read as release2_2cc34d477652 } from '../releases/0002-2cc34d477652.release.js';
+import { read as part_5a106520e010 } from '../releases/parts/article-class.5a106520e010.release.js';
+import { read as part_69c5da30e742 } from '../releases/parts/article-machine-ts.69c5da30e742.release.js';
+import { read as part_e494caaddf1e } from '../releases/parts/favorite-class.e494caaddf1e.release.js';
+import { read as part_7bb10fb562f8 } from '../releases/parts/favorite-machine-ts.7bb10fb562f8.release.js';
+import { read as part_a404efabbbe6 } from '../releases/parts/refusal-ts.a404efabbbe6.release.js';
 import { read as part_581e1081d9b9 } from '../releases/parts/schemas-ts.581e1081d9b9.release.js';
-import { read as part_af1940e00850 } from '../releases/parts/site-class.af1940e00850.release.js';
-import { read as part_01d4f755be8a } from '../releases/parts/site-machine-ts.01d4f755be8a.release.js';
-import { read as part_3c095f75b737 } from '../releases/parts/stemmer.3c095f75b737.release.js';
-import { read as part_a4e107310f0c } from '../releases/parts/user-class.a4e107310f0c.release.js';
-import { read as part_3f4561926129 } from '../releases/parts/user-machine-ts.3f4561926129.release.js';
+import { read as part_726c48ea0999 } from '../releases/parts/site-class.726c48ea0999.release.js';
+import { read as part_6f3a63676704 } from '../releases/parts/site-machine-ts.6f3a63676704.release.js';
+import { read as part_50e773b47787 } from '../releases/parts/stemmer.50e773b47787.release.js';
+import { read as part_b3e030c22e5d } from '../releases/parts/user-class.b3e030c22e5d.release.js';
+import { read as part_6fe80c01d810 } from '../releases/parts/user-machine-ts.6fe80c01d810.release.js';
 import { read as part_1f120968dbf9 } from '../releases/parts/words-ts.1f120968dbf9.release.js';
-import { read as part_6403e8f73aa0 } from '../releases/parts/zod.6403e8f73aa0.release.js';
+import { read as part_19476c667289 } from '../releases/parts/zod.19476c667289.release.js';
 
 export const application: Application = new Application({
   name: '@decoraft-examples/realworld',
-  id: '832eec1a8cc0',
-  number: 1,
+  id: '2cc34d477652',
+  number: 2,
   externals: {
     'decoraft': external0,
     'decoraft/generated/server': external1,
   },
   manifests: [
-    release1_832eec1a8cc0,
+    release2_2cc34d477652,
   ],
   parts: {
-    'bade4e4f17af': part_bade4e4f17af,
-    'bd18db2d898d': part_bd18db2d898d,
-    'af1940e00850': part_af1940e00850,
-    'a4e107310f0c': part_a4e107310f0c,
-    '6403e8f73aa0': part_6403e8f73aa0,
-    '3c095f75b737': part_3c095f75b737,
-    '62babff04f5f': part_62babff04f5f,
-    '85d1b59540b9': part_85d1b59540b9,
+    '5a106520e010': part_5a106520e010,
+    'e494caaddf1e': part_e494caaddf1e,
+    '726c48ea0999': part_726c48ea0999,
+    'b3e030c22e5d': part_b3e030c22e5d,
+    '7bb10fb562f8': part_7bb10fb562f8,
+    'a404efabbbe6': part_a404efabbbe6,
+    '19476c667289': part_19476c667289,
     '581e1081d9b9': part_581e1081d9b9,
-    '3f4561926129': part_3f4561926129,
+    '6fe80c01d810': part_6fe80c01d810,
+    '50e773b47787': part_50e773b47787,
     '1f120968dbf9': part_1f120968dbf9,
-    '2bb19f50cf6e': part_2bb19f50cf6e,
-    '01d4f755be8a': part_01d4f755be8a,
+    '69c5da30e742': part_69c5da30e742,
+    '6f3a63676704': part_6f3a63676704,
   },
 });

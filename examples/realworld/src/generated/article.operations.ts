@@ -21,7 +21,7 @@ export const Article: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   ...application.getFacts('Article', {
-    id: '04969d4883a6',
+    id: '47cc1dee7108',
     fingerprint: {
       access: 'e5363c1c9bf0',
       'command addComment': 'b7bb22c3ea48',
@@ -43,19 +43,65 @@ export const Article: typeof Source = defineOperations(Source, TABLE, {
       'index byDate': '9d075d2278ae',
       'index byTag': 'd46127361f06',
       'index byWord': '30b5ad0cbf30',
-      'count byDate': '0',
-      'count byAuthor': '1',
-      'count byTag': '1',
-      'count byAuthorAndTag': '2',
-      'calls Article.$keys': 'true',
-      'calls Favorite.$keys': 'true',
-      'calls Favorite.byArticle': 'true',
-      'calls Favorite.create': 'true',
-      'calls Favorite.remove': 'true',
-      'calls User.$keys': 'true',
-      'calls User.isFollowing': 'true',
-      'calls User.read': 'true',
       bundle: '7d92f545a920',
+    },
+    declarations: {
+      links: [
+        {
+          isLogged: true,
+          receiver: 'Article',
+          method: '$keys',
+        },
+        {
+          isLogged: true,
+          receiver: 'Favorite',
+          method: '$keys',
+        },
+        {
+          isLogged: true,
+          receiver: 'Favorite',
+          method: 'byArticle',
+        },
+        {
+          isLogged: true,
+          receiver: 'Favorite',
+          method: 'create',
+        },
+        {
+          isLogged: true,
+          receiver: 'Favorite',
+          method: 'remove',
+        },
+        {
+          isLogged: true,
+          receiver: 'User',
+          method: '$keys',
+        },
+        {
+          isLogged: true,
+          receiver: 'User',
+          method: 'isFollowing',
+        },
+        {
+          isLogged: true,
+          receiver: 'User',
+          method: 'read',
+        },
+      ],
+      indexes: {
+        byAuthor: {
+          countPrefix: 1,
+        },
+        byAuthorAndTag: {
+          countPrefix: 2,
+        },
+        byDate: {
+          countPrefix: 0,
+        },
+        byTag: {
+          countPrefix: 1,
+        },
+      },
     },
   }),
   receiverNames: [

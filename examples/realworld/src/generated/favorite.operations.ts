@@ -14,7 +14,7 @@ export const Favorite: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   ...application.getFacts('Favorite', {
-    id: 'e7a5d48cbc7e',
+    id: 'c404945658ec',
     fingerprint: {
       'command create': 'c4792a3a2e1a',
       'command remove': '8239ade0639c',
@@ -24,9 +24,17 @@ export const Favorite: typeof Source = defineOperations(Source, TABLE, {
       hooks: 'd08928d98354',
       'index byArticle': '4e2ff041d92e',
       'index byUser': '21d19cb96bd6',
-      'count byArticle': '1',
-      'count byUser': '1',
       bundle: '9e5539b79c2b',
+    },
+    declarations: {
+      indexes: {
+        byArticle: {
+          countPrefix: 1,
+        },
+        byUser: {
+          countPrefix: 1,
+        },
+      },
     },
   }),
   sources: {

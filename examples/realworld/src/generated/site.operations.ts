@@ -7,23 +7,75 @@ import { TABLE } from './site.table.js';
 
 export const Site: typeof Source = defineOperations(Source, TABLE, {
   ...application.getFacts('Site', {
-    id: 'ac3d9aa0fc45',
+    id: '16d1a11fff3a',
     fingerprint: {
       'command publish': '8f67aedcf03c',
       hooks: 'd08928d98354',
-      'calls Article.create': 'true',
-      'reads Article.$keys': 'true',
-      'reads Article.*': 'true',
-      'reads Article.byWord': 'true',
-      'reads Article.getTags': 'true',
-      'reads Article.summarize': 'true',
-      'reads Favorite.byUser': 'true',
-      'reads User.$keys': 'true',
-      'reads User.byUsername': 'true',
-      'reads User.isFollowing': 'true',
-      'reads User.listFollowed': 'true',
-      'reads User.read': 'true',
       bundle: 'a8d989d295f9',
+    },
+    declarations: {
+      links: [
+        {
+          isLogged: true,
+          receiver: 'Article',
+          method: 'create',
+        },
+        {
+          isLogged: false,
+          receiver: 'Article',
+          method: '$keys',
+        },
+        {
+          isLogged: false,
+          receiver: 'Article',
+          method: '*',
+        },
+        {
+          isLogged: false,
+          receiver: 'Article',
+          method: 'byWord',
+        },
+        {
+          isLogged: false,
+          receiver: 'Article',
+          method: 'getTags',
+        },
+        {
+          isLogged: false,
+          receiver: 'Article',
+          method: 'summarize',
+        },
+        {
+          isLogged: false,
+          receiver: 'Favorite',
+          method: 'byUser',
+        },
+        {
+          isLogged: false,
+          receiver: 'User',
+          method: '$keys',
+        },
+        {
+          isLogged: false,
+          receiver: 'User',
+          method: 'byUsername',
+        },
+        {
+          isLogged: false,
+          receiver: 'User',
+          method: 'isFollowing',
+        },
+        {
+          isLogged: false,
+          receiver: 'User',
+          method: 'listFollowed',
+        },
+        {
+          isLogged: false,
+          receiver: 'User',
+          method: 'read',
+        },
+      ],
     },
   }),
   receiverNames: [

@@ -17,7 +17,7 @@ export const User: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   ...application.getFacts('User', {
-    id: '0f80ff44d88a',
+    id: '281eda0530ba',
     fingerprint: {
       access: '7400b906e80f',
       'command follow': 'b7c9d017cbca',
@@ -30,13 +30,39 @@ export const User: typeof Source = defineOperations(Source, TABLE, {
       hooks: '99f3e06f5dc7',
       'index byEmail': '30f608765cd3',
       'index byUsername': '48de8d01dc3c',
-      'unique byUsername': 'true',
-      'unique byEmail': 'true',
-      'calls User.$keys': 'true',
-      'calls User.byUsername': 'true',
-      'calls User.isFollowing': 'true',
-      'calls User.read': 'true',
       bundle: '8323f2cf9f72',
+    },
+    declarations: {
+      links: [
+        {
+          isLogged: true,
+          receiver: 'User',
+          method: '$keys',
+        },
+        {
+          isLogged: true,
+          receiver: 'User',
+          method: 'byUsername',
+        },
+        {
+          isLogged: true,
+          receiver: 'User',
+          method: 'isFollowing',
+        },
+        {
+          isLogged: true,
+          receiver: 'User',
+          method: 'read',
+        },
+      ],
+      indexes: {
+        byEmail: {
+          isUnique: true,
+        },
+        byUsername: {
+          isUnique: true,
+        },
+      },
     },
   }),
   receiverNames: [

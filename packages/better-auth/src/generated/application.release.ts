@@ -3,12 +3,12 @@
 import * as external0 from 'decoraft';
 import * as external1 from 'decoraft/generated/server';
 import { Application } from 'decoraft/generated/server';
-import { read as release2_ab0eef067c66 } from '../releases/0002-ab0eef067c66.release.js';
+import { read as release3_bda7d92de30b } from '../releases/0003-bda7d92de30b.release.js';
 import { read as part_3593755420d4 } from '../releases/parts/auth-logouts-class.3593755420d4.release.js';
 import { read as part_dab392f3cfa3 } from '../releases/parts/auth-logouts-machine-ts.dab392f3cfa3.release.js';
-import { read as part_40dbc5fd1491 } from '../releases/parts/auth-record-class.40dbc5fd1491.release.js';
+import { read as part_2544ce6593e6 } from '../releases/parts/auth-record-class.2544ce6593e6.release.js';
 import { read as part_e455f4417806 } from '../releases/parts/auth-record-machine-ts.e455f4417806.release.js';
-import { read as part_366d839b4742 } from '../releases/parts/auth-store-class.366d839b4742.release.js';
+import { read as part_58ed18ccb606 } from '../releases/parts/auth-store-class.58ed18ccb606.release.js';
 import { read as part_32dc22710b76 } from '../releases/parts/auth-store-machine-ts.32dc22710b76.release.js';
 import { read as part_9e3cda02359f } from '../releases/parts/constraints-ts.9e3cda02359f.release.js';
 import { read as part_37a3b0da524f } from '../releases/parts/keys-ts.37a3b0da524f.release.js';
@@ -19,19 +19,19 @@ import { read as part_1482ee073186 } from '../releases/parts/search-ts.1482ee073
 
 export const application: Application = new Application({
   name: '@decoraft/better-auth',
-  id: 'ab0eef067c66',
-  number: 2,
+  id: 'bda7d92de30b',
+  number: 3,
   externals: {
     'decoraft': external0,
     'decoraft/generated/server': external1,
   },
   manifests: [
-    release2_ab0eef067c66,
+    release3_bda7d92de30b,
   ],
   parts: {
     '3593755420d4': part_3593755420d4,
-    '40dbc5fd1491': part_40dbc5fd1491,
-    '366d839b4742': part_366d839b4742,
+    '2544ce6593e6': part_2544ce6593e6,
+    '58ed18ccb606': part_58ed18ccb606,
     'ce6011d15682': part_ce6011d15682,
     'dab392f3cfa3': part_dab392f3cfa3,
     'a97a1f6441e7': part_a97a1f6441e7,

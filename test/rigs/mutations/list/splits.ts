@@ -6,8 +6,7 @@ const SPLIT = 'packages/decoraft/src/features/split';
 export const SPLITS: readonly Mutation[] = [
   {
     name: 'a restore finds no placement table while an earlier release of Decoraft is active',
-    test: 'test/semantics/semantics.slow.test.ts',
-    title: 'starts a node that has the recorded state',
+    test: 'test/state-machine/split/find-table.test.ts',
     file: 'packages/decoraft/src/features/placement/find-table.ts',
     find: '?.active.instance as',
     replace: '?.newest.instance as',
@@ -131,8 +130,9 @@ export const SPLITS: readonly Mutation[] = [
     point: 'C50',
     focus: 'splits',
     file: `${SPLIT}/split-section.ts`,
-    find: '{ group, lane, received, confirmed, isOutdated,',
-    replace: '{ group, lane, received: 0, confirmed, isOutdated,',
+    find: 'settings: saved.settings.slice(),',
+    replace:
+      'settings: saved.settings.slice(), links: saved.links.map((link) => ({ ...link, received: 0 })),',
   },
   {
     name: 'a new command overtakes one that is moving to the child',

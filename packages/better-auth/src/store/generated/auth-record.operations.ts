@@ -21,7 +21,7 @@ export const AuthRecord: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   ...application.getFacts('AuthRecord', {
-    id: '80abf19bb998',
+    id: '1d300372c03a',
     fingerprint: {
       'command remove': 'eb9544f9126c',
       'command removeIf': '15aaf6d36057',
@@ -35,9 +35,21 @@ export const AuthRecord: typeof Source = defineOperations(Source, TABLE, {
       hooks: '62d542c0b5d0',
       'index byParent': '5a74b5f96969',
       'index byValue': 'da7356781253',
-      'count byValue': '3',
-      'calls AuthRecord.byParent': 'true',
       bundle: 'd5843f26f281',
+    },
+    declarations: {
+      links: [
+        {
+          isLogged: true,
+          receiver: 'AuthRecord',
+          method: 'byParent',
+        },
+      ],
+      indexes: {
+        byValue: {
+          countPrefix: 3,
+        },
+      },
     },
   }),
   receiverNames: [

@@ -12,7 +12,7 @@ export const AuthStore: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   ...application.getFacts('AuthStore', {
-    id: '3ba2cba6ffa3',
+    id: '577c99f0385b',
     fingerprint: {
       'command commit': '1315b3de9c90',
       'command nextSerial': '3039d8f0d5ac',
@@ -20,12 +20,36 @@ export const AuthStore: typeof Source = defineOperations(Source, TABLE, {
       'command write': '15d21c029fab',
       'field lastSerial': '731e8a229f21',
       hooks: 'd08928d98354',
-      'calls AuthRecord.$keys': 'true',
-      'calls AuthRecord.*': 'true',
-      'calls AuthRecord.byValue': 'true',
-      'calls AuthRecord.read': 'true',
-      'calls AuthRecord.remove': 'true',
       bundle: '700bb74e4497',
+    },
+    declarations: {
+      links: [
+        {
+          isLogged: true,
+          receiver: 'AuthRecord',
+          method: '$keys',
+        },
+        {
+          isLogged: true,
+          receiver: 'AuthRecord',
+          method: '*',
+        },
+        {
+          isLogged: true,
+          receiver: 'AuthRecord',
+          method: 'byValue',
+        },
+        {
+          isLogged: true,
+          receiver: 'AuthRecord',
+          method: 'read',
+        },
+        {
+          isLogged: true,
+          receiver: 'AuthRecord',
+          method: 'remove',
+        },
+      ],
     },
   }),
   receiverNames: [

@@ -1,11 +1,10 @@
 /** Calls `beforeErasure()`. No outcome of that method stops an erasure. */
-import { ByteReader, ByteWriter, NO_BYTES, type Principal } from '../../toolkit/base/index.js';
+import { NO_BYTES, type Principal } from '../../toolkit/base/index.js';
 import {
   type EntityAddress,
   type FailedCleanup,
   type MachineId,
   type MessageError,
-  readMany,
 } from '../../toolkit/protocol/index.js';
 import { hashString } from '../../toolkit/rows/index.js';
 import type { Replica } from '../../toolkit/state-machine/index.js';
@@ -15,7 +14,7 @@ import { toErrorOutcome } from '../../toolkit/state-machine/replica/common/entry
 import type { RegisteredMachine } from '../../toolkit/state-machine/replica/machines/registration.js';
 import type { PausableWork } from '../../toolkit/state-machine/replica/common/pausable.js';
 import type { ReplicaFeature } from '../../toolkit/state-machine/replica/registry/seams.js';
-import type { Section, SectionData } from '../../toolkit/state-machine/replica/common/sections.js';
+import { createSection } from '../../toolkit/state-machine/replica/common/sections.js';
 import { findStore } from './search.js';
 
 /** Not the operator, whose rights would pass to runs with arguments that the erased user has chosen. */
@@ -32,15 +31,11 @@ const EARLIER = "beforeErasure() has failed in an earlier attempt; the leader's 
 export type CleanupFailures = readonly Omit<FailedCleanup, 'group'>[];
 
 export class Cleanups implements ReplicaFeature {
-  readonly section: Section = {
+  readonly section = createSection<readonly [hash: string, code: string][]>({
     name: 'erasure.cleanups',
-    save: () => this.#save(),
-    decode: (data) => {
-      const reader = data && new ByteReader(data.head);
-      const codes = reader ? readMany(reader, () => [reader.text(), reader.text()] as const) : [];
-      return () => (this.#errorCodes = new Map(codes));
-    },
-  };
+    save: () => (this.#errorCodes.size > 0 ? [...this.#errorCodes] : undefined),
+    restore: (codes) => void (this.#errorCodes = new Map(codes)),
+  });
   readonly #replica: Replica;
   /**
    * The latest failures, by the hash of their entity, the oldest first. A slow cleanup makes the operator's client
@@ -87,13 +82,6 @@ export class Cleanups implements ReplicaFeature {
     this.#errorCodes.set(hash, code);
     const [oldest] = this.#errorCodes.keys();
     if (this.#errorCodes.size > semantics.erasures.maxFailedCleanups) this.#errorCodes.delete(oldest!);
-  }
-
-  #save(): SectionData | undefined {
-    if (this.#errorCodes.size === 0) return undefined;
-    const writer = new ByteWriter().u32(this.#errorCodes.size);
-    for (const [hash, code] of this.#errorCodes) writer.text(hash).text(code);
-    return { head: writer.finish() };
   }
 }
 

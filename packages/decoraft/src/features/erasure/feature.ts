@@ -1,7 +1,5 @@
 /** Applies `erase` entries. The texts in this file are part of the log's semantics. */
 import {
-  ByteReader,
-  ByteWriter,
   DecoraftError,
   getAccountHolder,
   isReserved,
@@ -15,7 +13,7 @@ import {
   KEYS_MACHINE,
   type MessageError,
   type Outcome,
-  readMany,
+  canonicalEncode,
 } from '../../toolkit/protocol/index.js';
 import { hashString } from '../../toolkit/rows/index.js';
 import type { Timer } from '../../toolkit/state-machine/replica/timers/timers.js';
@@ -27,7 +25,11 @@ import type {
   StoredRun,
 } from '../../toolkit/state-machine/replica/registry/seams.js';
 import { countReplyBytes } from '../../toolkit/state-machine/replica/sessions/sessions.js';
-import type { Section, SectionData } from '../../toolkit/state-machine/replica/common/sections.js';
+import {
+  decodeSectionHead,
+  type Section,
+  type SectionData,
+} from '../../toolkit/state-machine/replica/common/sections.js';
 import { findDeclaredOwner } from '../../toolkit/state-machine/replica/timers/attribution.js';
 import { removeWriters } from '../../toolkit/state-machine/store/entities/meter.js';
 import { decodeRecord, encodeRecord } from '../../toolkit/state-machine/store/entities/record.js';
@@ -264,17 +266,14 @@ export class Erasures implements ReplicaFeature, ErasedData {
 
   #save(): SectionData | undefined {
     if (this.memory.isEmpty && this.#sweeps.length === 0) return undefined;
-    const writer = new ByteWriter().u32(this.#sweeps.length);
-    for (const { dueMs, index } of this.#sweeps) writer.f64(dueMs).u53(index);
-    return { head: writer.finish(), chunks: this.memory.encode() };
+    return { head: canonicalEncode(this.#sweeps), chunks: this.memory.encode() };
   }
 
   #decode(data: SectionData | undefined): () => void {
-    const reader = data && new ByteReader(data.head);
-    const sweeps = reader ? readMany(reader, () => ({ dueMs: reader.f64(), index: reader.u53() })) : [];
+    const sweeps = data ? (decodeSectionHead(data.head) as ReplySweep[]) : [];
     const memory = ErasureMemory.decode(data?.chunks ?? []);
     return () => {
-      this.#sweeps = [...sweeps];
+      this.#sweeps = sweeps;
       this.memory = memory;
     };
   }

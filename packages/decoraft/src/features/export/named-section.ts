@@ -3,18 +3,19 @@
  * streamed: a chunk is the name of a subscription and some of its events.
  */
 import { ByteReader, ByteWriter } from '../../toolkit/base/index.js';
-import {
-  BEFORE_ALL_EVENTS,
-  type OperationId,
-  readMany,
-  type SessionId,
-  type SubscriptionId,
-} from '../../toolkit/protocol/index.js';
+import { canonicalEncode, type SessionId, type SubscriptionId } from '../../toolkit/protocol/index.js';
 import type { EventSnapshot } from '../../toolkit/state-machine/replica/events/topic.js';
-import { assertUncorrupted, type Section } from '../../toolkit/state-machine/replica/common/sections.js';
-import { readAscending, writeList } from '../../toolkit/state-machine/replica/snapshot/replica-snapshot.js';
+import {
+  assertUncorrupted,
+  decodeSectionHead,
+  type Section,
+} from '../../toolkit/state-machine/replica/common/sections.js';
 import { PIECE_BYTES } from '../../toolkit/state-machine/fields/state-source.js';
 import { NamedTopic } from './named-topic.js';
+
+interface SavedTopic extends Pick<NamedTopic, 'acknowledged' | 'hasOverflowed' | 'selection' | 'whenFull'> {
+  readonly consumers: readonly { readonly id: SubscriptionId; readonly session: SessionId }[];
+}
 
 /** @param replace Installs the topics of a snapshot. */
 export function createNamedSection(
@@ -28,12 +29,12 @@ export function createNamedSection(
       if (topics.length === 0) return undefined;
       // Events never change, so copies of the lists suffice.
       return {
-        head: encodeAll(topics),
+        head: canonicalEncode(topics.map(toSaved)),
         chunks: writeChunks(topics.map((topic) => [topic.name, topic.from(0)])),
       };
     },
-    decode(data, { index, sessions }) {
-      const topics = data ? decodeAll(data.head, index) : [];
+    decode(data, { sessions }) {
+      const topics = data ? decodeHead(data.head).map(fromSaved) : [];
       const known = new Set(topics.length > 0 ? sessions.map(({ id }) => id) : []);
       for (const { id, session } of topics.flatMap(({ subscriptions }) => [...subscriptions]))
         assertUncorrupted(known.has(session), `consumer ${id} belongs to the missing session ${session}`);
@@ -41,51 +42,28 @@ export function createNamedSection(
       return () => replace(topics);
     },
     // The subscriptions stay with their events. Their consumers have ended with the sessions.
-    convertForRestore(head, index) {
-      const topics = decodeAll(head, index);
-      for (const { subscriptions } of topics) subscriptions.clear();
-      return encodeAll(topics);
-    },
+    convertForRestore: (head) =>
+      canonicalEncode(decodeHead(head).map((topic) => ({ ...topic, consumers: [] }))),
   };
 }
 
-function encodeAll(topics: readonly NamedTopic[]): Uint8Array {
-  const writer = new ByteWriter();
-  writeList(writer, topics, writeTopic);
-  return writer.finish();
+function toSaved(topic: NamedTopic): SavedTopic {
+  const { acknowledged, hasOverflowed, selection, whenFull } = topic;
+  const consumers = Array.from(topic.subscriptions, ({ id, session }) => ({ id, session }));
+  return { selection, whenFull, hasOverflowed, acknowledged, consumers };
 }
 
-/** Returns topics without events. */
-function decodeAll(head: Uint8Array, index: number): readonly NamedTopic[] {
-  const reader = new ByteReader(head);
-  const topics = readMany(reader, () => readTopic(reader, index));
-  reader.end();
-  return topics;
-}
-
-function writeTopic(writer: ByteWriter, topic: NamedTopic): void {
-  const [name, machine, events] = topic.selection;
-  const { index, ordinal } = topic.acknowledged ?? BEFORE_ALL_EVENTS;
-  writeList(writer.text(name).text(machine), events, (to, id) => to.u32(id));
-  writer.u8(Number(topic.whenFull === 'refuse')).u8(Number(topic.hasOverflowed));
-  writer.u53(index).u32(ordinal);
-  writeList(writer, [...topic.subscriptions], (to, { id, session }) => to.u53(id).u53(session));
-}
-
-function readTopic(reader: ByteReader, index: number): NamedTopic {
-  const topic = new NamedTopic([
-    reader.text(),
-    reader.text(),
-    readMany(reader, () => reader.u32() as OperationId),
-  ]);
-  topic.whenFull = reader.u8() === 1 ? 'refuse' : 'end';
-  topic.hasOverflowed = reader.u8() === 1;
-  const position = { index: reader.u53(), ordinal: reader.u32() };
-  topic.acknowledged = position.index > 0 ? position : undefined;
-  const addConsumer = () => topic.subscribe(reader.u53() as SubscriptionId, reader.u53() as SessionId);
-  readAscending(reader, addConsumer, ({ id }) => id, index);
+/** Returns a topic without events. */
+function fromSaved(saved: SavedTopic): NamedTopic {
+  const topic = new NamedTopic(saved.selection);
+  topic.whenFull = saved.whenFull;
+  topic.hasOverflowed = saved.hasOverflowed;
+  topic.acknowledged = saved.acknowledged;
+  for (const { id, session } of saved.consumers) topic.subscribe(id, session);
   return topic;
 }
+
+const decodeHead = (head: Uint8Array) => decodeSectionHead(head) as readonly SavedTopic[];
 
 function* writeChunks(backlogs: readonly [string, readonly EventSnapshot[]][]): Generator<Uint8Array> {
   for (const [name, events] of backlogs) {

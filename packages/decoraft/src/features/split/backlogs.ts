@@ -16,13 +16,12 @@
  * Reports take the lane `state`, where no message delays them. None returns to its sender,
  * so in a tree none can keep itself alive.
  */
-import { ByteReader, ByteWriter, getUser, Ledger, type LoggedPrincipal } from '../../toolkit/base/index.js';
-import { readMany, readPrincipal, writePrincipal } from '../../toolkit/protocol/index.js';
+import { getUser, Ledger, type LoggedPrincipal } from '../../toolkit/base/index.js';
 import type { Replica } from '../../toolkit/state-machine/index.js';
 import { DEBT_HOLDINGS, type DebtHolding } from '../../toolkit/state-machine/replica/execution/debts.js';
 import { type Message, weighCall } from '../../toolkit/state-machine/replica/common/delivery.js';
 import type { ReplicaFeature, UserBacklogs } from '../../toolkit/state-machine/replica/registry/seams.js';
-import type { Section } from '../../toolkit/state-machine/replica/common/sections.js';
+import { createSection } from '../../toolkit/state-machine/replica/common/sections.js';
 import type { BacklogItem } from './items.js';
 import type { SplitGroup } from './split-group.js';
 
@@ -42,9 +41,14 @@ interface Neighbour {
   readonly queued: { readonly number: number; readonly user: string; readonly weight: number }[];
 }
 
+interface WatchedUser {
+  readonly principal: LoggedPrincipal;
+  exhausted: number;
+}
+
 interface BacklogState {
   /** The users that an arriving message has taken to their limit here, with the result of the last review. */
-  readonly watched: Map<string, { readonly principal: LoggedPrincipal; exhausted: number }>;
+  readonly watched: Map<string, WatchedUser>;
   readonly neighbours: Map<string, Neighbour>;
   /** The sums of all `Neighbour.queued`. */
   readonly outgoing: Ledger;
@@ -53,20 +57,28 @@ interface BacklogState {
   stamp: string;
 }
 
+/** The Maps are arrays here, because their order is that of the reports. */
+interface SavedBacklogs extends Pick<BacklogState, 'dueMs' | 'stamp'> {
+  readonly watched: readonly WatchedUser[];
+  readonly neighbours: readonly {
+    readonly group: string;
+    readonly queued: Neighbour['queued'];
+    readonly received: readonly [subject: string, exhausted: number][];
+    readonly sent: readonly [subject: string, exhausted: number][];
+  }[];
+}
+
 export class Backlogs implements ReplicaFeature, UserBacklogs {
-  readonly section: Section = {
+  readonly section = createSection<SavedBacklogs>({
     name: 'split.backlogs',
     save: () => {
       const { neighbours, stamp, watched } = this.#state;
-      return watched.size + neighbours.size > 0 || stamp !== '' ? { head: encode(this.#state) } : undefined;
+      return watched.size + neighbours.size > 0 || stamp !== '' ? toSaved(this.#state) : undefined;
     },
-    decode: (data) => {
-      const state = data ? decode(data.head) : createState();
-      return () => void (this.#state = state);
-    },
+    restore: (saved) => void (this.#state = saved ? fromSaved(saved) : createState()),
     // A restore keeps the queues, so each neighbour still receives every report.
-    convertForRestore: (head) => encode({ ...decode(head), dueMs: 0 }),
-  };
+    convertForRestore: (saved) => ({ ...saved, dueMs: 0 }),
+  });
   readonly #replica: Replica;
   readonly #split: SplitGroup;
   #state = createState();
@@ -227,41 +239,26 @@ function createState(): BacklogState {
   return { watched: new Map(), neighbours: new Map(), outgoing: new Ledger(), dueMs: 0, stamp: '' };
 }
 
-function encode({ dueMs, neighbours, stamp, watched }: BacklogState): Uint8Array {
-  const writer = new ByteWriter().f64(dueMs).text(stamp).u32(watched.size);
-  for (const { exhausted, principal } of watched.values()) writePrincipal(writer, principal).f64(exhausted);
-  writer.u32(neighbours.size);
-  for (const [group, { received, queued, sent }] of neighbours) {
-    writer.text(group);
-    for (const reports of [received, sent]) {
-      writer.u32(reports.size);
-      for (const [user, exhausted] of reports) writer.text(user).f64(exhausted);
-    }
-    writer.u32(queued.length);
-    for (const { number, user, weight } of queued) writer.u53(number).text(user).u32(weight);
-  }
-  return writer.finish();
+function toSaved({ dueMs, neighbours, stamp, watched }: BacklogState): SavedBacklogs {
+  return {
+    dueMs,
+    stamp,
+    watched: [...watched.values()],
+    neighbours: Array.from(neighbours, ([group, { queued, received, sent }]) => ({
+      group,
+      queued,
+      received: [...received],
+      sent: [...sent],
+    })),
+  };
 }
 
-function decode(bytes: Uint8Array): BacklogState {
-  const reader = new ByteReader(bytes);
-  const readReports = (): Reports => new Map(readMany(reader, () => [reader.text(), reader.f64()] as const));
-  const readQueued = () => ({ number: reader.u53(), user: reader.text(), weight: reader.u32() });
-  const state = { ...createState(), dueMs: reader.f64(), stamp: reader.text() };
-  for (let left = reader.u32(); left > 0; left--) {
-    const principal = readPrincipal(reader);
-    state.watched.set(principal.id, { principal, exhausted: reader.f64() });
+function fromSaved({ dueMs, neighbours, stamp, watched }: SavedBacklogs): BacklogState {
+  const state = { ...createState(), dueMs, stamp };
+  for (const user of watched) state.watched.set(user.principal.id, user);
+  for (const { group, queued, received, sent } of neighbours) {
+    state.neighbours.set(group, { queued, received: new Map(received), sent: new Map(sent) });
+    for (const { user, weight } of queued) state.outgoing.add(user, weight);
   }
-  for (let left = reader.u32(); left > 0; left--) {
-    const group = reader.text();
-    const neighbour = {
-      received: readReports(),
-      sent: readReports(),
-      queued: [...readMany(reader, readQueued)],
-    };
-    state.neighbours.set(group, neighbour);
-    for (const { user, weight } of neighbour.queued) state.outgoing.add(user, weight);
-  }
-  reader.end();
   return state;
 }

@@ -21,7 +21,10 @@ export {
   getUnionOptions,
   isPlainObject,
   type Code,
+  type Declarations,
   type Fingerprint,
+  type IndexDeclaration,
+  type Link,
   type Migration,
 } from './schema.js';
 export {
@@ -291,14 +294,12 @@ export {
   MAX_SPLIT_PARTS,
   MAY_HAVE_MOVED,
   type QueueProgress,
-  readItemParts,
   readSlots,
   type Receipt,
   SLOT_COUNT,
   type SlotRange,
   type SplitInfo,
   type SplitProposal,
-  writeItemParts,
   writeSlots,
 } from './splits.js';
 export {

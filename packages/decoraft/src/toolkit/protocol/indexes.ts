@@ -25,10 +25,6 @@ export const INDEX_RANGE = '$range';
 /** Precedes the name of an index in a fingerprint. */
 export const INDEX_PART = 'index ';
 
-/** Precedes the name of a unique index in a fingerprint. */
-export const UNIQUE_PART = 'unique ';
-/** Precedes the name of an index that counts its entries. The value of this part is the option `countPrefix`. */
-export const COUNT_PART = 'count ';
 /** The highest value of the option `countPrefix`. */
 export const MAX_COUNT_PREFIX = 8;
 

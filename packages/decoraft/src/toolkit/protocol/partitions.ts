@@ -5,17 +5,11 @@
  *
  * No stored format contains a partition. A class with data can therefore declare them, until its group is split.
  */
-import type { Code } from './schema.js';
+import type { Code, IndexDeclaration } from './schema.js';
 
-/** The part of a fingerprint that marks a partitioned class. Also the name of its static field. */
-export const PARTITIONED_PART = 'partitioned';
-/** Precedes the name of an index with the option `global` in a fingerprint. */
-export const GLOBAL_PART = 'global ';
+type Declared = { readonly code?: Pick<Code, 'declarations'> | undefined } | undefined;
 
-type Declared = { readonly code?: Pick<Code, 'fingerprint'> | undefined } | undefined;
-
-export const hasPartitions = (table: Declared): boolean =>
-  table?.code?.fingerprint[PARTITIONED_PART] !== undefined;
+export const hasPartitions = (table: Declared): boolean => table?.code?.declarations?.isPartitioned === true;
 
 /** @param isPartitioned Whether the class of the entity {@link hasPartitions}. */
 export function getPartition(key: string, isPartitioned: boolean): string {
@@ -23,9 +17,12 @@ export function getPartition(key: string, isPartitioned: boolean): string {
   return end < 0 ? key : key.slice(0, end);
 }
 
+export const getIndexDeclaration = (table: Declared, index: string): IndexDeclaration =>
+  table?.code?.declarations?.indexes?.[index] ?? {};
+
 /** Whether each key of an index begins with the partition of its entity. */
 export function isLocalIndex(table: Declared, index: string): boolean {
-  return hasPartitions(table) && table?.code?.fingerprint[GLOBAL_PART + index] === undefined;
+  return hasPartitions(table) && !getIndexDeclaration(table, index).isGlobal;
 }
 
 /** Returns the only partition that can have entries with a prefix; `undefined` if any can. */

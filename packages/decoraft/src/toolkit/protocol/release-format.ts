@@ -26,7 +26,7 @@ export interface ReleaseManifest {
 }
 
 /** The code of one class. Its ID and its fingerprint do not depend on the rest of the application. */
-export type ClassCode = Pick<Code, 'fingerprint' | 'id' | 'migrations'>;
+export type ClassCode = Pick<Code, 'declarations' | 'fingerprint' | 'id' | 'migrations'>;
 
 /** The body of this part is the entry of the class in the lock, which only the generator reads. */
 export interface ClassDescription {

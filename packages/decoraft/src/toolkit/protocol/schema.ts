@@ -121,6 +121,34 @@ export interface OperationTable {
   readonly names?: readonly string[] | undefined;
 }
 
+/** An operation of another class that a machine calls with `ref`. */
+export interface Link {
+  /** Whether a command, a hook or the access rule makes the call, so that it can affect the state. */
+  readonly isLogged: boolean;
+  /** The name of the class. */
+  readonly receiver: string;
+  /** The first name of the operation. */
+  readonly method: string;
+}
+
+/** The options of an `@index`. */
+export interface IndexDeclaration {
+  readonly isUnique?: true;
+  /** Whether the index spans all partitions of a partitioned class. */
+  readonly isGlobal?: true;
+  /** The index counts the entries of each prefix that has up to this many parts. */
+  readonly countPrefix?: number;
+}
+
+/** Describes how the entities of a class depend on each other, and on other classes. Defaults are omitted. */
+export interface Declarations {
+  /** Whether the class has `static readonly partitioned = true`. */
+  readonly isPartitioned?: true;
+  readonly links?: readonly Link[];
+  /** The options of the indexes, by their names. */
+  readonly indexes?: Readonly<Record<string, IndexDeclaration>>;
+}
+
 /** The code of a machine, as the generator has read it. */
 export interface Code {
   /**
@@ -128,11 +156,12 @@ export interface Code {
    * `release` and `bundle` part, and a group switches them together. A class without it has releases of its own.
    */
   readonly application?: string;
-  /** Names its release or draft: a hash of its fingerprint, and of the types that logs and snapshots contain. */
+  /** Names its release or draft: a hash of its fingerprint, its declarations and the types of its stored data. */
   readonly id: string;
   /** The number that its release has, or will get. */
   readonly release: number;
   readonly fingerprint: Fingerprint;
+  readonly declarations?: Declarations;
   /** The migration from version 1 to 2, then that from 2 to 3, and so on. */
   readonly migrations?: readonly Migration[];
 }

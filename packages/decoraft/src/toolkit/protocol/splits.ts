@@ -154,22 +154,3 @@ export type SplitProposal = StartSplitProposal | DeliverProposal | DeliveredProp
 
 export const isSplitProposal = (proposal: { readonly kind: string }): proposal is SplitProposal =>
   proposal.kind.startsWith('split.');
-
-export function writeItemParts(writer: ByteWriter, parts: readonly ItemPart[]): ByteWriter {
-  writer.u32(parts.length);
-  for (const { bytes, isLast, number, offset } of parts)
-    writer.u53(number).u32(offset).u8(Number(isLast)).bytes(bytes);
-  return writer;
-}
-
-/** The result shares no memory with the reader. */
-export function readItemParts(reader: ByteReader): ItemPart[] {
-  const parts: ItemPart[] = [];
-  for (let left = reader.u32(); left > 0; left--) {
-    const number = reader.u53();
-    const offset = reader.u32();
-    const isLast = reader.u8() === 1;
-    parts.push({ number, offset, isLast, bytes: new Uint8Array(reader.bytes()) });
-  }
-  return parts;
-}

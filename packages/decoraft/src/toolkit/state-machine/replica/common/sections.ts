@@ -48,23 +48,28 @@ interface DataSection<State> {
   readonly name: string;
   /** Returns `undefined` for the initial state. Maps and Sets lose their order, so return arrays. */
   save(): State | undefined;
+  /** Throws if the state does not fit the rest of the snapshot. */
+  verify?(state: State | undefined, snapshot: SectionContext): void;
   /** Must not throw. */
   restore(state: State | undefined): void;
   /** See {@link Section.convertForRestore}. */
   convertForRestore?(state: State, index: number): State;
 }
 
+/** Decodes a head that `canonicalEncode` has written. The result does not retain the snapshot. */
+export const decodeSectionHead = (head: Uint8Array): unknown => canonicalDecode(new Uint8Array(head));
+
 export function createSection<State>(section: DataSection<State>): Section {
-  // The bytes in a decoded state are views, and a snapshot must not be retained.
-  const decode = (head: Uint8Array) => canonicalDecode(new Uint8Array(head)) as State;
+  const decode = (head: Uint8Array) => decodeSectionHead(head) as State;
   return {
     name: section.name,
     save() {
       const state = section.save();
       return state === undefined ? undefined : { head: canonicalEncode(state) };
     },
-    decode(data) {
+    decode(data, snapshot) {
       const state = data && decode(data.head);
+      section.verify?.(state, snapshot);
       return () => section.restore(state);
     },
     convertForRestore: (head, index) =>

@@ -149,12 +149,14 @@ export class Application {
     return classes;
   }
 
-  #toCode({ fingerprint, migrations }: ClassCode, { id, number }: Pick<Release, 'id' | 'number'>): Code {
+  #toCode(code: ClassCode, { id, number }: Pick<Release, 'id' | 'number'>): Code {
+    const { declarations, fingerprint, migrations } = code;
     return {
       application: this.#options.name,
       id,
       release: number,
       fingerprint: { ...fingerprint, [BUNDLE_PART]: id },
+      ...(declarations && { declarations }),
       ...(migrations && { migrations }),
     };
   }

@@ -29,7 +29,7 @@ import { getSection, type Section } from '../common/sections.js';
  * length each. A machine is the byte 1, its ID, and blocks with a length each; an empty block ends it, so
  * its length need not be known in advance.
  */
-const FORMAT = 11;
+const FORMAT = 12;
 const END = 0;
 const MACHINE = 1;
 const SECTION_CHUNK = 2;

@@ -1,16 +1,15 @@
 import { getErrorMessageWithoutCode, rethrowFault } from '../../../base/index.js';
 import {
-  COUNT_PART,
   createNotReadyError,
   findIndexPartition,
   getSlot,
   hasSlot,
+  getIndexDeclaration,
   INDEX_PART,
   type IndexRange,
   isLocalIndex,
   type OperationTable,
   type PartPage,
-  UNIQUE_PART,
 } from '../../../protocol/index.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import type { ReplicaContext } from '../../replica/registry/replica-context.js';
@@ -185,14 +184,10 @@ function listIndexes(table: Pick<OperationTable, 'code'>, machine: string): read
     .filter(([part]) => part.startsWith(INDEX_PART))
     .map(([part, hash]) => {
       const name = part.slice(INDEX_PART.length);
-      const count = fingerprint[COUNT_PART + name];
-      const traits = {
-        isUnique: UNIQUE_PART + name in fingerprint,
-        countPrefix: count === undefined ? undefined : Number(count),
-      };
+      const { countPrefix, isUnique = false } = getIndexDeclaration(table, name);
       const isLocal = isLocalIndex(table, name);
       // An index that becomes local is built again, which checks its keys.
-      const id = createIndexId(`${part} ${hash}${isLocal ? ' local' : ''}`, traits);
+      const id = createIndexId(`${part} ${hash}${isLocal ? ' local' : ''}`, { isUnique, countPrefix });
       return { id, name, place: `${machine}.${name}`, isLocal };
     });
 }
