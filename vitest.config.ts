@@ -15,10 +15,10 @@ const ALL = ['test/**/*.test.ts', 'packages/*/test/**/*.test.ts', 'codegen/test/
 /** Tests of packed packages and examples, and those that need a browser, promtool, git or other compilers. */
 const PACKAGES = [
   'test/{examples,tooling,web}/**/*.{process,slow}.test.ts',
-  'test/dashboard/{collections.slow,dashboards}.test.ts',
-  'test/server/monitoring/{alerts,probes}.test.ts',
+  'test/toolkit/dashboard/{collections.slow,dashboards}.test.ts',
+  'test/features/monitoring/{alerts,probes}.test.ts',
   'packages/cli/test/{check,release,vite}.test.ts',
-  'packages/decoraft/test/state-machine/conventions.test.ts',
+  'packages/decoraft/test/toolkit/state-machine/conventions.test.ts',
   'codegen/test/compiles.test.ts',
 ];
 

@@ -1,5 +1,5 @@
 /**
- * `npm run drill -- crash --rounds 500 [--seed N]`: runs `test/storage/crash.process.test.ts` longer than
+ * `npm run drill -- crash --rounds 500 [--seed N]`: runs `test/toolkit/storage/crash.process.test.ts` longer than
  * `npm test -- faults`. It kills real processes at random moments under load and checks their disks. Prints progress
  * every ten rounds and stops at the first violation.
  */
@@ -12,7 +12,7 @@ import { parseArgs } from 'node:util';
 const root = join(dirname(fileURLToPath(import.meta.url)), '..');
 const { rounds, seed = String(randomInt(2 ** 31)) } = parseOrExit();
 const env = { ...process.env, DECORAFT_CRASH_ROUNDS: rounds, DECORAFT_TEST_SEED: seed };
-const command = 'npx vitest run test/storage/crash.process.test.ts';
+const command = 'npx vitest run test/toolkit/storage/crash.process.test.ts';
 const { status } = spawnSync(command, { cwd: root, env, shell: true, stdio: 'inherit' });
 process.exitCode = status ?? 1;
 

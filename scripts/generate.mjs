@@ -9,7 +9,7 @@ import { generateExamples } from './examples.mjs';
 import { ROOT } from './workspace.mjs';
 
 /** Two builds of an application with real releases. */
-const LEDGER = 'test/state-machine/upgrades/rolling-upgrade';
+const LEDGER = 'test/toolkit/state-machine/upgrades/rolling-upgrade';
 const sourcesByDirectory = {
   'packages/decoraft': ['src'],
   'packages/collections': ['src'],

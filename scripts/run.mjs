@@ -16,7 +16,7 @@ const TEST_CLASSES = {
   parity: 'test/rigs/parity',
   'record:semantics': 'test/semantics',
   stacks: 'test',
-  swarm: 'test/rigs/swarm test/rpc/limits test/state-machine/erasure',
+  swarm: 'test/rigs/swarm test/toolkit/rpc/limits test/features/erasure',
 };
 
 const scripts = {

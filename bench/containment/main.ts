@@ -8,8 +8,8 @@
 import { spawn } from 'node:child_process';
 import { availableParallelism } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { AppClient, Bug } from '../../test/host/containment/buggy-app.js';
-import { BuggyApp, SupervisedCluster } from '../../test/host/containment/supervised-cluster.js';
+import type { AppClient, Bug } from '../../test/toolkit/host/containment/buggy-app.js';
+import { BuggyApp, SupervisedCluster } from '../../test/toolkit/host/containment/supervised-cluster.js';
 
 const FULL_LOAD = { lanes: 256, intervalMs: 0 };
 const LIGHT_LOAD = { lanes: 1, intervalMs: 10 };

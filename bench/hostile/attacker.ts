@@ -21,7 +21,7 @@ import {
   RawUser,
   toCall,
   toQuery,
-} from '../../test/rpc/security/raw-user.js';
+} from '../../test/toolkit/rpc/security/raw-user.js';
 
 const [list = '', seconds = '', pattern = '', ...addresses] = process.argv.slice(2);
 const tokens = list.split(',');

@@ -10,7 +10,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { runInNewContext, runInThisContext } from 'node:vm';
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest';
-import { PATIENT, SecureCluster } from '../rpc/security/secure-cluster.js';
+import { PATIENT, SecureCluster } from '../toolkit/rpc/security/secure-cluster.js';
 import { documentedFiles } from '../support/documentation.js';
 import { compileSamples, listSamples } from './printed-samples.js';
 
@@ -31,11 +31,11 @@ const ATTACKED_ELSEWHERE: Record<string, [path: string, title: string]> = {
   'guide/users.md: visitor.ts': [PACKED, 'visitor.ts'],
   'reference/permissions.md: secure.ts': [PACKED, 'a token grants its roles'],
   'concepts/security.md: await startNode({': [
-    '../../packages/decoraft/test/rpc/security.slow.test.ts',
+    '../../packages/decoraft/test/toolkit/rpc/security.slow.test.ts',
     'are selected from hundreds of groups by a mapping',
   ],
   "operations/erase.md: import { Eraser } from 'decoraft/features/erasure';": [
-    '../state-machine/erasure/erase.slow.test.ts',
+    '../features/erasure/erase.slow.test.ts',
     'a backend erases entities and runs',
   ],
   'guide/compose-workflows.md: examples/agent/src/agent.machine.ts': ['agent.test.ts', 'a hostile user'],

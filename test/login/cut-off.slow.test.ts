@@ -1,7 +1,7 @@
 import { authMachines, createLoginToken, Logouts } from '@decoraft/better-auth/server';
 import { connect } from 'decoraft/client';
 import { afterAll, expect, it } from 'vitest';
-import { SecureCluster } from '../rpc/security/secure-cluster.js';
+import { SecureCluster } from '../toolkit/rpc/security/secure-cluster.js';
 import { createAuth, signUp } from './support.js';
 
 const POLL = { timeout: 60_000 };

@@ -1,6 +1,6 @@
 import { authMachines } from '@decoraft/better-auth/server';
 import { expect, it } from 'vitest';
-import { decoraft, startCluster, useWorkspace, workspace } from '../replay/dump/support.js';
+import { decoraft, startCluster, useWorkspace, workspace } from '../features/dump/support.js';
 import { createAuth, getCredentials, signUp } from './support.js';
 
 useWorkspace();

@@ -2,8 +2,8 @@
 import { authMachines } from '@decoraft/better-auth/server';
 import type { NodeOptions } from 'decoraft/server';
 import { expect, it, onTestFinished } from 'vitest';
-import { Vault } from '../rpc/security/generated/operations.js';
-import { SecureCluster } from '../rpc/security/secure-cluster.js';
+import { Vault } from '../toolkit/rpc/security/generated/operations.js';
+import { SecureCluster } from '../toolkit/rpc/security/secure-cluster.js';
 import { createAuth, getCredentials, signUp } from './support.js';
 
 const TOO_MANY = { statusCode: 429 };

@@ -2,7 +2,7 @@ import { execFile } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { expect, it } from 'vitest';
-import { freePeers } from '../../support/node-process.js';
+import { freePeers } from '../support/node-process.js';
 
 it('of two workers of node:cluster that start the same node, one fails with the remedy', async () => {
   const program = fileURLToPath(new URL('cluster-workers.mjs', import.meta.url));

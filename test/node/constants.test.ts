@@ -1,7 +1,7 @@
 import { connect } from 'decoraft/client';
 import { createSecret, startNode } from 'decoraft/server';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { VirtualCluster } from '../../support/virtual-cluster.js';
+import { VirtualCluster } from '../support/virtual-cluster.js';
 
 describe('a value that is constant for applications is an unknown option', () => {
   it.each([

@@ -4,7 +4,7 @@ import { startNode } from 'decoraft/server';
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { type Placement, resolvePlacement } from '../../../packages/decoraft/src/node/environment.js';
+import { type Placement, resolvePlacement } from '../../packages/decoraft/src/node/environment.js';
 
 const DNS = 'db:2200?expect=3';
 
@@ -99,7 +99,7 @@ describe('environment variables', () => {
  */
 async function signal(name: string, program: string): Promise<string> {
   const source = `
-    import { closeOnSignal } from '${new URL('../../../packages/decoraft/dist/unexported/node/signals.js', import.meta.url).href}';
+    import { closeOnSignal } from '${new URL('../../packages/decoraft/dist/unexported/node/signals.js', import.meta.url).href}';
     import { setImmediate as turn } from 'node:timers/promises';
     const close = () => turn().then(() => console.log('closed'));
     const timer = setInterval(() => {}, 1000);

@@ -1,9 +1,9 @@
 import { openPlacement } from 'decoraft/features/placement';
 import { ClusterAdmin } from 'decoraft/server';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { CounterClient } from '../../../examples/counter/src/generated/counter.client.js';
-import { SourceCounter, WITH_SOURCE_COUNTER } from '../../support/source-counter.js';
-import { VirtualCluster } from '../../support/virtual-cluster.js';
+import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';
+import { SourceCounter, WITH_SOURCE_COUNTER } from '../support/source-counter.js';
+import { VirtualCluster } from '../support/virtual-cluster.js';
 import { blockGroup, breakCounter, recurse } from './faulty-counter.js';
 
 it('lists a failed command once, and a failed query with its node, through a node that relays', async () => {

@@ -1,7 +1,7 @@
 import { onTestFinished, vi } from 'vitest';
-import type { CounterClient } from '../../../examples/counter/src/generated/counter.client.js';
-import { SourceCounter } from '../../support/source-counter.js';
-import type { VirtualCluster } from '../../support/virtual-cluster.js';
+import type { CounterClient } from '../../examples/counter/src/generated/counter.client.js';
+import { SourceCounter } from '../support/source-counter.js';
+import type { VirtualCluster } from '../support/virtual-cluster.js';
 
 export const recurse = (): number => recurse() + 1;
 

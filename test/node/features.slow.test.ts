@@ -10,12 +10,12 @@ import { ClusterAdmin, createSecret, createToken, entities, startNode } from 'de
 import { rmSync } from 'node:fs';
 import { globSync } from 'tinyglobby';
 import { afterEach, describe, expect, it, onTestFinished } from 'vitest';
-import { CounterClient } from '../../../examples/counter/src/generated/counter.client.js';
-import { Counter } from '../../../examples/counter/src/generated/operations.js';
-import { Flow } from '../../state-machine/workflows/generated/operations.js';
-import { closeAll, later } from '../../support/later.js';
-import { freePeers } from '../../support/node-process.js';
-import { createDirectory } from '../monitoring/promtool.js';
+import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';
+import { Counter } from '../../examples/counter/src/generated/operations.js';
+import { Flow } from '../features/workflows/generated/operations.js';
+import { closeAll, later } from '../support/later.js';
+import { freePeers } from '../support/node-process.js';
+import { createDirectory } from '../features/monitoring/promtool.js';
 
 /** The compiler refuses this list if it lacks a kind of the toolkit. */
 const TOOLKIT_ENTRIES = {

@@ -3,14 +3,14 @@ import { connect, DecoraftError } from 'decoraft/client';
 import { memoryStorage, RaftService, RpcServer, type Storage } from 'decoraft/parts';
 import { createFunctionService, type DecoraftNode, startNode } from 'decoraft/server';
 import { afterEach, describe, expect, it } from 'vitest';
-import { Counter } from '../../../examples/counter/src/counter.machine.js';
-import { CounterClient } from '../../../examples/counter/src/generated/counter.client.js';
-import '../../../examples/counter/src/generated/operations.js';
-import { KeyValueClient } from '../../../examples/key-value/src/generated/key-value.client.js';
-import '../../../examples/key-value/src/generated/operations.js';
-import { KeyValue } from '../../../examples/key-value/src/key-value.machine.js';
-import { freePeers, until } from '../../support/node-process.js';
-import { closeAll, later } from '../../support/later.js';
+import { Counter } from '../../examples/counter/src/counter.machine.js';
+import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';
+import '../../examples/counter/src/generated/operations.js';
+import { KeyValueClient } from '../../examples/key-value/src/generated/key-value.client.js';
+import '../../examples/key-value/src/generated/operations.js';
+import { KeyValue } from '../../examples/key-value/src/key-value.machine.js';
+import { freePeers, until } from '../support/node-process.js';
+import { closeAll, later } from '../support/later.js';
 
 afterEach(closeAll);
 

@@ -2,8 +2,8 @@ import type { Logger } from 'decoraft/internal/base';
 import { DecoraftError } from 'decoraft';
 import type { Observed } from 'decoraft/internal/host';
 import { afterEach, beforeEach, describe, expect, expectTypeOf, it } from 'vitest';
-import { CounterClient } from '../../../examples/counter/src/generated/counter.client.js';
-import { VirtualCluster, type VirtualOptions } from '../../support/virtual-cluster.js';
+import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';
+import { VirtualCluster, type VirtualOptions } from '../support/virtual-cluster.js';
 
 const IDS = ['a', 'b', 'c'] as const;
 const logged: { readonly level: string; readonly message: string; readonly reason: unknown }[] = [];

@@ -2,8 +2,8 @@ import type { AppendBatch } from 'decoraft/internal/raft';
 import { DecoraftError, type ErrorCode } from 'decoraft/client';
 import { memoryStorage, type Storage } from 'decoraft/parts';
 import { afterEach, describe, expect, it } from 'vitest';
-import { CounterClient } from '../../../examples/counter/src/generated/counter.client.js';
-import { VirtualCluster } from '../../support/virtual-cluster.js';
+import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';
+import { VirtualCluster } from '../support/virtual-cluster.js';
 
 /** Less than the timeout of one attempt, so a call that waits for a stopped node fails. */
 const SOON_MS = 2_000;

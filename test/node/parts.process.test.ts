@@ -1,7 +1,7 @@
 /** The protections of a hand-assembled node that need a process of their own. See also `parts.test.ts`. */
 import { spawnSync } from 'node:child_process';
 import { expect, it, onTestFinished } from 'vitest';
-import { Project } from '../../project/project.js';
+import { Project } from '../project/project.js';
 
 const FILE = 'account.machine.ts';
 

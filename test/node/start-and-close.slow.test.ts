@@ -2,9 +2,9 @@ import { createDeferred, VirtualClock } from 'decoraft/internal/base';
 import { memoryNetwork } from 'decoraft/internal/rpc';
 import { memoryStorage, RaftService, RpcServer } from 'decoraft/parts';
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { CounterClient } from '../../../examples/counter/src/generated/counter.client.js';
-import { createRandom } from '../../support/seeds.js';
-import { VirtualCluster } from '../../support/virtual-cluster.js';
+import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';
+import { createRandom } from '../support/seeds.js';
+import { VirtualCluster } from '../support/virtual-cluster.js';
 
 it('a single node leads before any time has passed: when new, from its log and from a snapshot', async () => {
   const [clock, network, storage] = [new VirtualClock(1_000), memoryNetwork(), memoryStorage()];

@@ -1,10 +1,10 @@
 import type { Dialer } from 'decoraft/internal/rpc';
 import { afterEach, expect, it } from 'vitest';
-import { CounterClient } from '../../../examples/counter/src/generated/counter.client.js';
-import { Board } from '../../state-machine/commands/message-limits/board.machine.js';
-import { BoardClient } from '../../state-machine/commands/message-limits/generated/board.client.js';
-import '../../state-machine/commands/message-limits/generated/operations.js';
-import { VirtualCluster } from '../../support/virtual-cluster.js';
+import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';
+import { Board } from '../toolkit/state-machine/commands/message-limits/board.machine.js';
+import { BoardClient } from '../toolkit/state-machine/commands/message-limits/generated/board.client.js';
+import '../toolkit/state-machine/commands/message-limits/generated/operations.js';
+import { VirtualCluster } from '../support/virtual-cluster.js';
 
 let cluster: VirtualCluster;
 

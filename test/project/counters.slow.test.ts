@@ -5,7 +5,7 @@ import { createSecret, entities, startNode } from 'decoraft/server';
 import { testMachine } from 'decoraft/testing';
 import type { StateMachine } from 'decoraft';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
-import { createReplica, SharedLog } from '../state-machine/nested/support.js';
+import { createReplica, SharedLog } from '../toolkit/state-machine/nested/support.js';
 import { interruptAt } from '../support/interrupt.js';
 import { freePeers } from '../support/node-process.js';
 import { buildProgram, createLibrary } from './deployment.js';

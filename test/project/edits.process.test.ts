@@ -4,7 +4,7 @@
  */
 import { type Cluster, connect } from 'decoraft/client';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { MOVES, STAYS } from '../state-machine/split/support.js';
+import { MOVES, STAYS } from '../features/split/support.js';
 import { freePeers, NodeProcess, until } from '../support/node-process.js';
 import { type Edit, EDITS, type Replacement } from './edits.js';
 import { Project } from './project.js';

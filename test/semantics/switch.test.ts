@@ -3,10 +3,10 @@ import { machineId, SEMANTICS_MACHINE } from 'decoraft/internal/protocol';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
 import { entities } from 'decoraft/server';
 import { expect, it } from 'vitest';
-import { createCall, GroupLog } from '../state-machine/split/group-log.js';
+import { createCall, GroupLog } from '../features/split/group-log.js';
 import { listVersions } from '../support/releases.js';
-import { createFlow, defineFlow } from '../state-machine/workflows/flows.js';
-import { Flow, type Gateway } from '../state-machine/workflows/generated/operations.js';
+import { createFlow, defineFlow } from '../features/workflows/flows.js';
+import { Flow, type Gateway } from '../features/workflows/generated/operations.js';
 import { FullReplica } from '../support/replicas.js';
 import { addVersion, CURRENT, NEXT } from './next-version.js';
 

@@ -119,7 +119,7 @@ describe('the documentation', () => {
   it('shows the machine with which timers are tested, and adds its name', () => {
     const shown = documentedFiles().get('leases.machine.ts')!;
     expect(shown.replace("  static readonly singleton = 'leases';\n\n", '')).toBe(
-      readFileSync(inRepository('test/state-machine/timers/leases.machine.ts'), 'utf8'),
+      readFileSync(inRepository('test/toolkit/state-machine/timers/leases.machine.ts'), 'utf8'),
     );
   });
 

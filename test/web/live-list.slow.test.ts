@@ -5,13 +5,13 @@ import type { ListPage } from 'decoraft/generated/client';
 import { createDeferred } from 'decoraft/internal/base';
 import { entities } from 'decoraft/server';
 import { describe, expect, expectTypeOf, it, onTestFinished, vi } from 'vitest';
-import { Order } from '../state-machine/indexes/generated/operations.js';
-import { OrderClient } from '../state-machine/indexes/generated/order.client.js';
-import type { Status } from '../state-machine/indexes/order.machine.js';
+import { Order } from '../toolkit/state-machine/indexes/generated/operations.js';
+import { OrderClient } from '../toolkit/state-machine/indexes/generated/order.client.js';
+import type { Status } from '../toolkit/state-machine/indexes/order.machine.js';
 import { type RenderedHook, renderHook } from '../support/render-hook.js';
 import { VirtualCluster } from '../support/virtual-cluster.js';
-import { BoardClient } from '../state-machine/tables/generated/board.client.js';
-import { Board } from '../state-machine/tables/generated/operations.js';
+import { BoardClient } from '../toolkit/state-machine/tables/generated/board.client.js';
+import { Board } from '../toolkit/state-machine/tables/generated/operations.js';
 import { Ladder, LadderClient, ReversedLadder } from './ladder.js';
 
 type List<Props = never> = RenderedHook<Props, LiveListState<{ readonly key: unknown }>>;

@@ -10,8 +10,8 @@ import { afterEach, expect, it, onTestFinished, type TestContext, vi } from 'vit
 import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';
 import { Counter } from '../../examples/counter/src/generated/operations.js';
 import { freePeers } from '../support/node-process.js';
-import { Script } from '../state-machine/workflows/generated/operations.js';
-import { ScriptClient } from '../state-machine/workflows/generated/script.client.js';
+import { Script } from '../features/workflows/generated/operations.js';
+import { ScriptClient } from '../features/workflows/generated/script.client.js';
 import { bundle } from './bundle.js';
 import { chromiumFor, Page } from './chromium.js';
 import { closeAll, later } from '../support/later.js';
@@ -86,7 +86,7 @@ it('useCommand awaits a run of a workflow, and useLive follows it', async (conte
     import { connect } from 'decoraft/client';
     import { createElement } from 'react';
     import { createRoot } from 'react-dom/client';
-    import { ScriptClient } from '../state-machine/workflows/generated/script.client.ts';
+    import { ScriptClient } from '../features/workflows/generated/script.client.ts';
 
     const run = ScriptClient.entities(await connect([location.hash.slice(1)]), 'scripts').get('1');
     function Run() {

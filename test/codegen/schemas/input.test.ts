@@ -4,7 +4,7 @@ import { entities } from 'decoraft/server';
 import { testMachine } from 'decoraft/testing';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { z } from 'zod';
-import { SecureCluster } from '../../rpc/security/secure-cluster.js';
+import { SecureCluster } from '../../toolkit/rpc/security/secure-cluster.js';
 import { FaultyLinks } from '../../support/faulty-links.js';
 import { defineUncompiled } from '../../support/releases.js';
 import { VirtualCluster } from '../../support/virtual-cluster.js';

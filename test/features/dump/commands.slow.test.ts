@@ -13,8 +13,8 @@ import { MAIN } from '../../../packages/cli/test/command.js';
 import { PAGES } from '../../support/documentation.js';
 import { beginImport, importData } from '../../support/imports.js';
 import { call } from '../../rigs/swarm/feature.js';
-import { FlowClient } from '../../state-machine/workflows/generated/flow.client.js';
-import { Flow } from '../../state-machine/workflows/generated/operations.js';
+import { FlowClient } from '../workflows/generated/flow.client.js';
+import { Flow } from '../workflows/generated/operations.js';
 import { Depot, Jug, Patron, Shelf, Urn } from './generated/operations.js';
 import { decoraft, secret, startCluster, useWorkspace, workspace } from './support.js';
 

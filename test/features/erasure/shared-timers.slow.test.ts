@@ -1,8 +1,8 @@
 import { machineId } from 'decoraft/internal/protocol';
 import { entities } from 'decoraft/server';
 import { expect, it } from 'vitest';
-import { Arena } from '../../rpc/limits/arena.js';
-import { Pool } from '../../rpc/limits/generated/operations.js';
+import { Arena } from '../../toolkit/rpc/limits/arena.js';
+import { Pool } from '../../toolkit/rpc/limits/generated/operations.js';
 import { toEntry } from '../../support/replicas.js';
 import { createClubs } from './code.js';
 import { BillClient } from './generated/bill.client.js';

@@ -12,8 +12,8 @@ import { type NodeOptions, restoreBackup, takeBackup } from 'decoraft/server';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { Workspace } from '../../../packages/cli/test/command.js';
-import { RawUser, toCall } from '../../rpc/security/raw-user.js';
-import { POLL, SecureCluster } from '../../rpc/security/secure-cluster.js';
+import { RawUser, toCall } from '../../toolkit/rpc/security/raw-user.js';
+import { POLL, SecureCluster } from '../../toolkit/rpc/security/secure-cluster.js';
 import { LedgerClient } from './generated/ledger.client.js';
 import { consumeBookings, createMachines, getCode, QUIET, subscribeToBookings } from './support.js';
 

@@ -1,7 +1,7 @@
 import { ConfigurationClient } from 'decoraft/client';
 import { entities } from 'decoraft/server';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { VirtualCluster, type VirtualOptions } from '../support/virtual-cluster.js';
+import { VirtualCluster, type VirtualOptions } from '../../support/virtual-cluster.js';
 import { Clerk, Shop } from './generated/operations.js';
 import { createRequest, EventReader, readReply, STREAM } from './support.js';
 

@@ -2,8 +2,8 @@ import { createSecret, createToken, type NodeOptions, startNode } from 'decoraft
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { expect, it, onTestFinished } from 'vitest';
-import { freePeers } from '../support/node-process.js';
-import { defineUncompiled } from '../support/releases.js';
+import { freePeers } from '../../support/node-process.js';
+import { defineUncompiled } from '../../support/releases.js';
 import { Shop } from './generated/operations.js';
 import { reservations } from './shop.machine.js';
 import { createRequest, EventReader, readReply, STREAM } from './support.js';

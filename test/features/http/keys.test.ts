@@ -13,7 +13,7 @@ import {
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
 import type { Replica } from 'decoraft/internal/state-machine';
 import { expect, it } from 'vitest';
-import { FullReplica } from '../support/replicas.js';
+import { FullReplica } from '../../support/replicas.js';
 import { Shop } from './generated/operations.js';
 
 const MINUTE_MS = 60_000;

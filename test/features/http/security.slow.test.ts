@@ -2,8 +2,8 @@ import { entities, type NodeOptions } from 'decoraft/server';
 import { request as requestTls } from 'node:https';
 import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { POLL, SecureCluster } from '../rpc/security/secure-cluster.js';
-import { PAGES } from '../support/documentation.js';
+import { POLL, SecureCluster } from '../../toolkit/rpc/security/secure-cluster.js';
+import { PAGES } from '../../support/documentation.js';
 import { Clerk, Shop } from './generated/operations.js';
 import { createRequest, EventReader, readReply, STREAM } from './support.js';
 

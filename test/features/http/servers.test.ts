@@ -6,7 +6,7 @@ import { get } from 'node:http';
 import { type AddressInfo, connect } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
-import { freePeers } from '../support/node-process.js';
+import { freePeers } from '../../support/node-process.js';
 import { Shop } from './generated/operations.js';
 import { createRequest, EventReader, readReply, STREAM } from './support.js';
 

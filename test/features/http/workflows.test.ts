@@ -1,9 +1,9 @@
 import { noopLogger } from 'decoraft/internal/base';
 import { createSecret, createToken, entities, type NodeOptions, startNode } from 'decoraft/server';
 import { afterEach, expect, it } from 'vitest';
-import { closeAll, later } from '../support/later.js';
-import { freePeers } from '../support/node-process.js';
-import { Gateway, Hall, Purchase, Script } from '../state-machine/workflows/generated/operations.js';
+import { closeAll, later } from '../../support/later.js';
+import { freePeers } from '../../support/node-process.js';
+import { Gateway, Hall, Purchase, Script } from '../workflows/generated/operations.js';
 
 const POLL = { timeout: 30_000 };
 const ORDER = { event: 'main', seat: 'A1', card: 'visa' };

@@ -3,7 +3,7 @@ import { connect } from 'decoraft/client';
 import { Member, MEMBER_REGISTRY_NAME, MemberRegistryClient } from 'decoraft/membership';
 import { ClusterAdmin, entities, startNode } from 'decoraft/server';
 import { expect, it } from 'vitest';
-import { freePeers, until } from '../support/node-process.js';
+import { freePeers, until } from '../../support/node-process.js';
 
 it('a node finds silent members and places groups while an earlier release of Decoraft is active', async () => {
   const peers = await freePeers(['a']);

@@ -1,6 +1,6 @@
 import { DecoraftError } from 'decoraft/client';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { VirtualCluster } from '../support/virtual-cluster.js';
+import { VirtualCluster } from '../../support/virtual-cluster.js';
 
 it('a new member of an idle group catches up although the first snapshot for it failed', async () => {
   const cluster = await VirtualCluster.start({ snapshotTailEntries: 0 });

@@ -1,7 +1,7 @@
 import type { DecoraftError } from 'decoraft/client';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { until } from '../support/node-process.js';
-import { ProcessCluster } from '../support/process-cluster.js';
+import { until } from '../../support/node-process.js';
+import { ProcessCluster } from '../../support/process-cluster.js';
 
 let cluster: ProcessCluster;
 

@@ -7,8 +7,8 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import {
   encodeSnapshotOffer,
   encodeSnapshotRequest,
-} from '../../packages/decoraft/src/toolkit/host/snapshots/snapshot-messages.js';
-import { VirtualCluster } from '../support/virtual-cluster.js';
+} from '../../../packages/decoraft/src/toolkit/host/snapshots/snapshot-messages.js';
+import { VirtualCluster } from '../../support/virtual-cluster.js';
 
 const SERVICE = serviceId(groupServiceName('main'));
 const DATA = Uint8Array.of(1, 2, 3);

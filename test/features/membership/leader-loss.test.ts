@@ -1,6 +1,6 @@
 /** The real cluster of `npm test`. `failover.process.test.ts` has the harder cases. */
 import { expect, it, onTestFinished } from 'vitest';
-import { ProcessCluster } from '../support/process-cluster.js';
+import { ProcessCluster } from '../../support/process-cluster.js';
 
 it('three processes continue after the leader is killed', async () => {
   const cluster = await ProcessCluster.start();

@@ -2,7 +2,7 @@ import { execFile } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { expect, it } from 'vitest';
-import { freePeers } from '../support/node-process.js';
+import { freePeers } from '../../support/node-process.js';
 
 const scenario = fileURLToPath(new URL('live-members/scenario.ts', import.meta.url));
 

@@ -12,9 +12,9 @@ import {
 } from 'decoraft/membership';
 import { type DecoraftNode, startNode } from 'decoraft/server';
 import { afterEach, describe, expect, it } from 'vitest';
-import { freePeers, until } from '../support/node-process.js';
+import { freePeers, until } from '../../support/node-process.js';
 import { end, start } from './live-members/processes.js';
-import { closeAll, later } from '../support/later.js';
+import { closeAll, later } from '../../support/later.js';
 
 afterEach(closeAll);
 

@@ -2,8 +2,8 @@ import { type Cluster, connect } from 'decoraft/client';
 import { DEFAULT_SETTINGS } from 'decoraft/internal/host';
 import { forceNewCluster, planForcedCluster } from 'decoraft/internal/node';
 import { afterEach, describe, expect, it } from 'vitest';
-import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';
-import { VirtualCluster } from '../support/virtual-cluster.js';
+import { CounterClient } from '../../../examples/counter/src/generated/counter.client.js';
+import { VirtualCluster } from '../../support/virtual-cluster.js';
 
 let cluster: VirtualCluster;
 

@@ -3,9 +3,9 @@ import { seededRandom } from 'decoraft/internal/base';
 import { forceNewCluster, type NodeDescription, planForcedCluster } from 'decoraft/internal/node';
 import { memoryStorage, type RaftService } from 'decoraft/parts';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';
-import { seeds } from '../support/seeds.js';
-import { VirtualCluster } from '../support/virtual-cluster.js';
+import { CounterClient } from '../../../examples/counter/src/generated/counter.client.js';
+import { seeds } from '../../support/seeds.js';
+import { VirtualCluster } from '../../support/virtual-cluster.js';
 
 const DNS = 'db:1?expect=3';
 const settings = { dropUnlistedMs: 2_000 };

@@ -2,8 +2,8 @@ import { DecoraftError, sleep, type VirtualClock } from 'decoraft/internal/base'
 import type { Connection, Dialer } from 'decoraft/internal/rpc';
 import { memoryStorage, type Storage } from 'decoraft/parts';
 import { afterEach, describe, expect, it } from 'vitest';
-import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';
-import { VirtualCluster } from '../support/virtual-cluster.js';
+import { CounterClient } from '../../../examples/counter/src/generated/counter.client.js';
+import { VirtualCluster } from '../../support/virtual-cluster.js';
 
 let cluster: VirtualCluster;
 

@@ -1,9 +1,9 @@
 import { readFoundingId } from 'decoraft/internal/host';
 import { memoryStorage } from 'decoraft/parts';
 import { afterEach, describe, expect, it } from 'vitest';
-import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';
-import { FaultyLinks } from '../support/faulty-links.js';
-import { VirtualCluster } from '../support/virtual-cluster.js';
+import { CounterClient } from '../../../examples/counter/src/generated/counter.client.js';
+import { FaultyLinks } from '../../support/faulty-links.js';
+import { VirtualCluster } from '../../support/virtual-cluster.js';
 
 const IDS = ['a', 'b', 'c'];
 

@@ -4,9 +4,9 @@ import { connect } from 'decoraft/client';
 import { forceNewCluster, planForcedCluster } from 'decoraft/internal/node';
 import { durableStorage } from 'decoraft/parts';
 import { afterEach, describe, expect, it } from 'vitest';
-import { KeyValueClient } from '../../examples/key-value/src/generated/key-value.client.js';
-import { freePeers, NodeProcess, until } from '../support/node-process.js';
-import { ProcessCluster } from '../support/process-cluster.js';
+import { KeyValueClient } from '../../../examples/key-value/src/generated/key-value.client.js';
+import { freePeers, NodeProcess, until } from '../../support/node-process.js';
+import { ProcessCluster } from '../../support/process-cluster.js';
 
 let cluster: ProcessCluster;
 const others: NodeProcess[] = [];

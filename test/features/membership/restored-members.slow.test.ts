@@ -3,9 +3,9 @@ import { connect } from 'decoraft/client';
 import { Member, MEMBER_REGISTRY_NAME, MemberRegistryClient, Observer } from 'decoraft/membership';
 import { restoreBackup, startNode, takeBackup } from 'decoraft/server';
 import { afterEach, expect, it } from 'vitest';
-import { closeAll, later } from '../support/later.js';
-import { freePeers, until } from '../support/node-process.js';
-import { Workspace } from '../../packages/cli/test/command.js';
+import { closeAll, later } from '../../support/later.js';
+import { freePeers, until } from '../../support/node-process.js';
+import { Workspace } from '../../../packages/cli/test/command.js';
 
 afterEach(closeAll);
 

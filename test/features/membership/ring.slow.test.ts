@@ -3,8 +3,8 @@ import { Member } from 'decoraft/membership';
 import { type DecoraftNode, ShardWeights, startNode } from 'decoraft/server';
 import { getSlot, type RangeMoved, ShardRing, ShardWeightsClient } from 'decoraft/sharding';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { freePeers, until } from '../support/node-process.js';
-import { closeAll, later } from '../support/later.js';
+import { freePeers, until } from '../../support/node-process.js';
+import { closeAll, later } from '../../support/later.js';
 
 const IDS = ['a', 'b', 'c'];
 const KEYS = Array.from({ length: 90 }, (_, at) => `user:${at}`);

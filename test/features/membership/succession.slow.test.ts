@@ -10,8 +10,8 @@ import {
 import { ShardWeights } from 'decoraft/server';
 import { ShardRing } from 'decoraft/sharding';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { FaultyLinks } from '../support/faulty-links.js';
-import { VirtualCluster } from '../support/virtual-cluster.js';
+import { FaultyLinks } from '../../support/faulty-links.js';
+import { VirtualCluster } from '../../support/virtual-cluster.js';
 
 const IDS = ['a', 'b', 'c'];
 const GROUP = 'workers';

@@ -1,9 +1,9 @@
 import { entities } from 'decoraft/server';
 import { expect, it, onTestFinished } from 'vitest';
-import { PATIENT, POLL, SecureCluster } from '../../rpc/security/secure-cluster.js';
-import { ClubClient } from '../../state-machine/access/generated/club.client.js';
-import { Club, Invitations } from '../../state-machine/access/generated/operations.js';
-import { InvitationsClient } from '../../state-machine/access/generated/invitations.client.js';
+import { PATIENT, POLL, SecureCluster } from '../../toolkit/rpc/security/secure-cluster.js';
+import { ClubClient } from '../../toolkit/state-machine/access/generated/club.client.js';
+import { Club, Invitations } from '../../toolkit/state-machine/access/generated/operations.js';
+import { InvitationsClient } from '../../toolkit/state-machine/access/generated/invitations.client.js';
 import { collect } from '../../support/streams.js';
 import { parseMetrics } from './promtool.js';
 

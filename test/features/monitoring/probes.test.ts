@@ -7,7 +7,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { Counter } from '../../../examples/counter/src/counter.machine.js';
 import { CounterClient } from '../../../examples/counter/src/generated/counter.client.js';
 import { freePeers } from '../../support/node-process.js';
-import { startRig } from '../../rpc/links/rig.js';
+import { startRig } from '../../toolkit/rpc/links/rig.js';
 import { MembershipChanger } from '../../../packages/decoraft/src/toolkit/host/members/membership-changer.js';
 import { PAGES } from '../../support/documentation.js';
 import { IDS, startMonitored } from './monitored-cluster.js';

@@ -4,14 +4,14 @@ import { removeSessions } from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { toEntry } from '../../support/replicas.js';
-import { BoxClient } from '../messages/generated/box.client.js';
-import { Box } from '../messages/generated/operations.js';
-import { Office } from '../messages/office.js';
+import { BoxClient } from '../../toolkit/state-machine/messages/generated/box.client.js';
+import { Box } from '../../toolkit/state-machine/messages/generated/operations.js';
+import { Office } from '../../toolkit/state-machine/messages/office.js';
 import { GroupLog } from '../split/group-log.js';
 import { collect, MOVES, SplitCluster, STAYS } from '../split/support.js';
 import { Gateway, Hall, Purchase } from '../workflows/generated/operations.js';
 import { PurchaseClient } from '../workflows/generated/purchase.client.js';
-import { setPaused } from './support.js';
+import { setPaused } from '../../toolkit/state-machine/operator/support.js';
 
 it('keeps the timers and messages of one machine without any entry, and then runs them in order', () => {
   const office = new Office();

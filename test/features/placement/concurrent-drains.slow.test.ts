@@ -1,5 +1,5 @@
 import { expect, it, onTestFinished } from 'vitest';
-import { SplitCluster } from '../../state-machine/split/support.js';
+import { SplitCluster } from '../split/support.js';
 
 it('refuses one of two concurrent drains that would leave too few nodes', async () => {
   const cluster = await SplitCluster.create('abcd');

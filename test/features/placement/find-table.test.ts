@@ -1,9 +1,9 @@
 import { findTable, PLACEMENT_NAME } from 'decoraft/internal/features/placement';
 import { expect, it } from 'vitest';
 import { defineRelease } from '../../support/releases.js';
-import { createReplica } from '../nested/support.js';
-import { Memo } from '../partitions/generated/operations.js';
-import { GroupLog } from './group-log.js';
+import { createReplica } from '../../toolkit/state-machine/nested/support.js';
+import { Memo } from '../../toolkit/state-machine/partitions/generated/operations.js';
+import { GroupLog } from '../split/group-log.js';
 
 // Any class can stand for the table, which the search finds by its name.
 class OldTable extends Memo {}

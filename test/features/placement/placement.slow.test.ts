@@ -13,9 +13,9 @@ import { afterEach, expect, it, onTestFinished, vi } from 'vitest';
 import { Counter } from '../../../examples/counter/src/generated/operations.js';
 import { CounterClient } from '../../../examples/counter/src/generated/counter.client.js';
 import { run } from '../../../packages/cli/src/run.js';
-import { createRequest, EventReader, readReply, STREAM } from '../../http/support.js';
-import { Vault } from '../../rpc/security/generated/operations.js';
-import { PATIENT, POLL, SecureCluster } from '../../rpc/security/secure-cluster.js';
+import { createRequest, EventReader, readReply, STREAM } from '../http/support.js';
+import { Vault } from '../../toolkit/rpc/security/generated/operations.js';
+import { PATIENT, POLL, SecureCluster } from '../../toolkit/rpc/security/secure-cluster.js';
 import { freePeers } from '../../support/node-process.js';
 
 const placing = {

@@ -7,7 +7,7 @@ import { type Chain, findSwitch, Replay } from 'decoraft/internal/features/repla
 import { FEATURE_STATES } from 'decoraft/internal/node';
 import { entities, renamed } from 'decoraft/server';
 import { expect, it, onTestFinished } from 'vitest';
-import { createReplica } from '../upgrades/chat-builds.js';
+import { createReplica } from '../../toolkit/state-machine/upgrades/chat-builds.js';
 import { Account, BadAccount } from './accounts.js';
 
 const createRenamed = () => ({ accounts: renamed(entities(BadAccount), { was: 'users' }) });

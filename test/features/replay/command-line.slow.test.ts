@@ -5,8 +5,8 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { Workspace } from '../../../packages/cli/test/command.js';
 import { snapshotDirectory } from '../../../packages/cli/test/node-directory.js';
-import { Room } from '../../state-machine/entities/generated/operations.js';
-import { RoomClient } from '../../state-machine/entities/generated/room.client.js';
+import { Room } from '../../toolkit/state-machine/entities/generated/operations.js';
+import { RoomClient } from '../../toolkit/state-machine/entities/generated/room.client.js';
 import { freePeers } from '../../support/node-process.js';
 import { createCounter, createMachines, getHistory, saveBucket } from './history.js';
 

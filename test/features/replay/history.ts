@@ -2,11 +2,11 @@ import { entities } from 'decoraft/server';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { CounterClient } from '../../../examples/counter/src/generated/counter.client.js';
-import { Bucket } from '../../server/backup/bucket.js';
-import { CentAccount } from '../../state-machine/entities/cent-account.js';
-import { AccountClient } from '../../state-machine/entities/generated/account.client.js';
-import { Account, Room } from '../../state-machine/entities/generated/operations.js';
-import { RoomClient } from '../../state-machine/entities/generated/room.client.js';
+import { Bucket } from '../backup/bucket.js';
+import { CentAccount } from '../../toolkit/state-machine/entities/cent-account.js';
+import { AccountClient } from '../../toolkit/state-machine/entities/generated/account.client.js';
+import { Account, Room } from '../../toolkit/state-machine/entities/generated/operations.js';
+import { RoomClient } from '../../toolkit/state-machine/entities/generated/room.client.js';
 import { SourceCounter, WITH_SOURCE_COUNTER } from '../../support/source-counter.js';
 import { VirtualCluster } from '../../support/virtual-cluster.js';
 

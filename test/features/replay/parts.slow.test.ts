@@ -7,12 +7,12 @@ import { join } from 'node:path';
 import { Split } from 'decoraft/internal/features/split';
 import { afterEach, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
 import { Workspace } from '../../../packages/cli/test/command.js';
-import { Bucket } from '../../server/backup/bucket.js';
+import { Bucket } from '../backup/bucket.js';
 import { Wallet } from '../../rigs/drills/generated/operations.js';
 import { WalletClient } from '../../rigs/drills/generated/wallet.client.js';
 import { sum } from '../../rigs/drills/transfers-load.js';
-import { PATIENT } from '../../rpc/security/secure-cluster.js';
-import { MOVES, STAYS } from '../../state-machine/split/support.js';
+import { PATIENT } from '../../toolkit/rpc/security/secure-cluster.js';
+import { MOVES, STAYS } from '../split/support.js';
 import { freePeers, until } from '../../support/node-process.js';
 
 const root = mkdtempSync(join(tmpdir(), 'decoraft-parts-'));

@@ -9,9 +9,9 @@ import { toProgram } from 'decoraft/internal/node';
 import { describe, expect, it } from 'vitest';
 import { Workspace } from '../../../packages/cli/test/command.js';
 import { createSplitState } from '../../../packages/decoraft/dist/features/split/split-state.js';
-import { Bucket } from '../../server/backup/bucket.js';
-import { RoomClient } from '../entities/generated/room.client.js';
-import { PATIENT } from '../../rpc/security/secure-cluster.js';
+import { Bucket } from '../backup/bucket.js';
+import { RoomClient } from '../../toolkit/state-machine/entities/generated/room.client.js';
+import { PATIENT } from '../../toolkit/rpc/security/secure-cluster.js';
 import { freePeers } from '../../support/node-process.js';
 import { collect, createMachines, findKeys, getRooms, MOVES, SplitCluster, STAYS } from './support.js';
 

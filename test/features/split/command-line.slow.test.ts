@@ -4,7 +4,7 @@ import { pathToFileURL } from 'node:url';
 import { afterEach, expect, it, onTestFinished, vi } from 'vitest';
 import { run } from '../../../packages/cli/src/run.js';
 import { Workspace } from '../../../packages/cli/test/command.js';
-import { SecureCluster } from '../../rpc/security/secure-cluster.js';
+import { SecureCluster } from '../../toolkit/rpc/security/secure-cluster.js';
 import { createMachines, MOVES, STAYS } from './support.js';
 
 afterEach(() => void vi.unstubAllEnvs().unstubAllGlobals());

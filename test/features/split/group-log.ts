@@ -15,7 +15,7 @@ import {
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
 import { type Applied, CacheBudget, type Replica } from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
-import { Room } from '../entities/generated/operations.js';
+import { Room } from '../../toolkit/state-machine/entities/generated/operations.js';
 import { defineMigration, listVersions } from '../../support/releases.js';
 import { FullReplica, toEntry } from '../../support/replicas.js';
 

@@ -1,5 +1,5 @@
 import { afterEach, describe, expect, it } from 'vitest';
-import { createRequest, EventReader, readReply, STREAM } from '../../http/support.js';
+import { createRequest, EventReader, readReply, STREAM } from '../http/support.js';
 import { count, createMachines, findKeys, MOVES, SplitCluster, STAYS } from './support.js';
 
 let cluster: SplitCluster;

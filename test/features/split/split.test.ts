@@ -1,7 +1,7 @@
 import { Queue } from '@decoraft/collections/client';
 import { NamedSubscription } from 'decoraft/client';
 import { afterEach, describe, expect, it } from 'vitest';
-import { RoomClient } from '../entities/generated/room.client.js';
+import { RoomClient } from '../../toolkit/state-machine/entities/generated/room.client.js';
 import { collect, count, createMachines, findKeys, getRooms, MOVES, SplitCluster, STAYS } from './support.js';
 
 let cluster: SplitCluster;

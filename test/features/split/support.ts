@@ -3,8 +3,8 @@ import type { Cluster } from 'decoraft/client';
 import type { NodeDescription } from 'decoraft/internal/node';
 import { getSlot, machineId, SLOT_COUNT } from 'decoraft/internal/protocol';
 import { entities } from 'decoraft/server';
-import { RoomClient } from '../entities/generated/room.client.js';
-import { Account, Room } from '../entities/generated/operations.js';
+import { RoomClient } from '../../toolkit/state-machine/entities/generated/room.client.js';
+import { Account, Room } from '../../toolkit/state-machine/entities/generated/operations.js';
 import { VirtualCluster, type VirtualOptions } from '../../support/virtual-cluster.js';
 
 const SEEDS = ['host-a:1', 'host-b:1', 'host-c:1'];

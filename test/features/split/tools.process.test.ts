@@ -3,8 +3,8 @@ import { CONSOLE_SERVICE } from 'decoraft/internal/features/console';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
 import { afterAll, beforeAll, expect, it, vi } from 'vitest';
 import { run } from '../../../packages/cli/src/run.js';
-import { Bucket } from '../../server/backup/bucket.js';
-import { POLL, SecureCluster } from '../../rpc/security/secure-cluster.js';
+import { Bucket } from '../backup/bucket.js';
+import { POLL, SecureCluster } from '../../toolkit/rpc/security/secure-cluster.js';
 import { createMachines, getRooms, MOVES, STAYS } from './support.js';
 
 const cluster = new SecureCluster();

@@ -31,7 +31,7 @@ it.each([Object.assign(new Error(), { message: null }), Object.create(null)])(
 it('a snapshot can be restored while a release builds the indexes of runs', () => {
   class Next extends Script {}
   defineRelease(Next, Script);
-  joinRelease('test/state-machine/workflows', 2, Next);
+  joinRelease('test/features/workflows', 2, Next);
   const deploy = (type: typeof Script, earlier?: GroupLog): GroupLog => {
     const replica = new FullReplica({ encode: encodeValue, decode: decodeValue });
     replica.register('scripts', entities(type));

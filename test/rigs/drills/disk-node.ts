@@ -2,7 +2,7 @@
 import { createFunctionService, entities } from 'decoraft/server';
 import { machineId, operationId } from 'decoraft/internal/protocol';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
-import { Room } from '../../state-machine/entities/generated/operations.js';
+import { Room } from '../../toolkit/state-machine/entities/generated/operations.js';
 import { startTunedNode } from '../../support/tuned-node.js';
 
 const [id = '', dataDir = '', peers = ''] = process.argv.slice(2);

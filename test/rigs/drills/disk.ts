@@ -12,7 +12,7 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
-import { RoomClient } from '../../state-machine/entities/generated/room.client.js';
+import { RoomClient } from '../../toolkit/state-machine/entities/generated/room.client.js';
 import { type NodeProcess, until } from '../../support/node-process.js';
 import { ProcessCluster } from '../../support/process-cluster.js';
 

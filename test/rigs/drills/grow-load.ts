@@ -2,8 +2,8 @@ import { deepStrictEqual } from 'node:assert';
 import { randomInt } from 'node:crypto';
 import type { Cluster } from 'decoraft/client';
 import { callEach } from '../../../bench/state/rig.js';
-import { AccountClient } from '../../state-machine/entities/generated/account.client.js';
-import { RoomClient } from '../../state-machine/entities/generated/room.client.js';
+import { AccountClient } from '../../toolkit/state-machine/entities/generated/account.client.js';
+import { RoomClient } from '../../toolkit/state-machine/entities/generated/room.client.js';
 import { until } from '../../support/node-process.js';
 
 /** The first rooms have a subscriber each, and send messages to each other. */

@@ -4,12 +4,12 @@ import type { LimitName, Random } from 'decoraft/internal/base';
 import { KEYS_NAME, ONCE, toKeyedArguments } from 'decoraft/internal/protocol';
 import type { Quotas } from 'decoraft/internal/rpc/server';
 import { choose } from 'decoraft/internal/testing';
-import { EchoClient } from '../../rpc/limits/generated/echo.client.js';
-import { PoolClient } from '../../rpc/limits/generated/pool.client.js';
-import { RelayClient } from '../../rpc/limits/generated/relay.client.js';
-import { SinkClient } from '../../rpc/limits/generated/sink.client.js';
-import type { Action } from '../../rpc/limits/sink.machine.js';
-import { toCall } from '../../rpc/security/raw-user.js';
+import { EchoClient } from '../../toolkit/rpc/limits/generated/echo.client.js';
+import { PoolClient } from '../../toolkit/rpc/limits/generated/pool.client.js';
+import { RelayClient } from '../../toolkit/rpc/limits/generated/relay.client.js';
+import { SinkClient } from '../../toolkit/rpc/limits/generated/sink.client.js';
+import type { Action } from '../../toolkit/rpc/limits/sink.machine.js';
+import { toCall } from '../../toolkit/rpc/security/raw-user.js';
 
 interface Visit {
   readonly client: Cluster;

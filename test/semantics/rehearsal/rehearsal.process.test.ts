@@ -8,7 +8,10 @@ import { afterEach, beforeAll, expect, it } from 'vitest';
 import { Workspace } from '../../../packages/cli/test/command.js';
 import { closeAll, later } from '../../support/later.js';
 import { freePeers, NodeProcess, until } from '../../support/node-process.js';
-import { bundleProgram, getBundlePath } from '../../state-machine/upgrades/rolling-upgrade/upgraded-node.js';
+import {
+  bundleProgram,
+  getBundlePath,
+} from '../../toolkit/state-machine/upgrades/rolling-upgrade/upgraded-node.js';
 import { addVersion, CURRENT, NEXT } from '../next-version.js';
 import {
   createCode,

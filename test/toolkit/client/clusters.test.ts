@@ -1,7 +1,7 @@
 import type { Dialer } from 'decoraft/client';
 import { expect, it, onTestFinished } from 'vitest';
-import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';
-import { VirtualCluster } from '../support/virtual-cluster.js';
+import { CounterClient } from '../../../examples/counter/src/generated/counter.client.js';
+import { VirtualCluster } from '../../support/virtual-cluster.js';
 import { catchError, startSite } from './site.js';
 
 it('a live query starts again in a new cluster without failing, even with a read token', async () => {

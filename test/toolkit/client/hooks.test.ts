@@ -1,6 +1,6 @@
 import { useCommand, useConnection, useEvent, useLive, useLiveList } from '@decoraft/react';
 import { expect, it } from 'vitest';
-import { renderHook } from '../support/render-hook.js';
+import { renderHook } from '../../support/render-hook.js';
 import { catchError, startSite } from './site.js';
 
 it.each([[['bob']], [[undefined, 'bob']]])(

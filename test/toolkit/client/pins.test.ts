@@ -10,7 +10,7 @@ import {
 } from '@decoraft/collections/client';
 import { createDeferred, noopLogger } from 'decoraft/internal/base';
 import { describe, expect, it } from 'vitest';
-import { BillClient } from '../state-machine/erasure/generated/bill.client.js';
+import { BillClient } from '../../features/erasure/generated/bill.client.js';
 import { catchError, startSite } from './site.js';
 
 const QUIET = { logger: { ...noopLogger } };

@@ -1,9 +1,9 @@
 import type { Cluster } from 'decoraft/client';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { ScriptedCluster } from '../host/containment/scripted-cluster.js';
-import { Caller } from '../rigs/swarm/feature.js';
-import { FaultyLinks } from '../support/faulty-links.js';
-import { VirtualCluster } from '../support/virtual-cluster.js';
+import { Caller } from '../../rigs/swarm/feature.js';
+import { FaultyLinks } from '../../support/faulty-links.js';
+import { VirtualCluster } from '../../support/virtual-cluster.js';
 import { NotesClient } from './generated/notes.client.js';
 import { Notes } from './generated/operations.js';
 import { catchError } from './site.js';

@@ -4,9 +4,9 @@ import { createRefusal, sleep } from 'decoraft/internal/base';
 import type { Connection } from 'decoraft/internal/rpc';
 import { entities } from 'decoraft/server';
 import { onTestFinished } from 'vitest';
-import { Bill } from '../state-machine/erasure/generated/operations.js';
+import { Bill } from '../../features/erasure/generated/operations.js';
 import { Greeter } from '../service/generated/operations.js';
-import { VirtualCluster } from '../support/virtual-cluster.js';
+import { VirtualCluster } from '../../support/virtual-cluster.js';
 import { NotesClient } from './generated/notes.client.js';
 import { Notes } from './generated/operations.js';
 

@@ -2,7 +2,7 @@ import { Lock } from '@decoraft/collections/client';
 import { DecoraftError, type Interceptor } from 'decoraft/client';
 import { createDeferred } from 'decoraft/internal/base';
 import { describe, expect, it } from 'vitest';
-import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';
+import { CounterClient } from '../../../examples/counter/src/generated/counter.client.js';
 import { GreeterClient } from '../service/generated/greeter.client.js';
 import { catchError, startSite, TOKEN_LIFE_MS } from './site.js';
 

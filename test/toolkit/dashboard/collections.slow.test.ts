@@ -2,8 +2,8 @@ import { CronJobs, Locks, Queues } from '@decoraft/collections';
 import { Lock, Queue } from '@decoraft/collections/client';
 import { runAction } from 'decoraft/internal/dashboard';
 import { describe, expect, it } from 'vitest';
-import { CronJobsClient } from '../../packages/collections/src/cron/generated/cron-jobs.client.js';
-import { runPromtool } from '../server/monitoring/promtool.js';
+import { CronJobsClient } from '../../../packages/collections/src/cron/generated/cron-jobs.client.js';
+import { runPromtool } from '../../features/monitoring/promtool.js';
 import { failItem, runJob, SCHEDULE, startDashboards } from './support.js';
 
 const MINUTE_MS = 60_000;

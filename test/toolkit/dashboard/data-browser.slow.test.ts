@@ -7,7 +7,7 @@ import { Shelf } from '../state-machine/space/generated/operations.js';
 import { ShelfClient } from '../state-machine/space/generated/shelf.client.js';
 import { ChatClient } from '../state-machine/tables/generated/chat.client.js';
 import { Chat } from '../state-machine/tables/generated/operations.js';
-import { emptyCaches } from '../support/caches.js';
+import { emptyCaches } from '../../support/caches.js';
 import { startDashboards } from './support.js';
 
 const DATA = DATA_BROWSER.machine;

@@ -2,12 +2,12 @@ import type { Clock } from 'decoraft/internal/base';
 import type { PageSelection } from 'decoraft/internal/dashboard';
 import { Secret } from 'decoraft';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { createDataBrowser } from '../../packages/decoraft/src/toolkit/dashboard/data-browser.js';
-import type { PageTable } from '../../packages/decoraft/src/toolkit/dashboard/pages.js';
+import { createDataBrowser } from '../../../packages/decoraft/src/toolkit/dashboard/data-browser.js';
+import type { PageTable } from '../../../packages/decoraft/src/toolkit/dashboard/pages.js';
 import { EntityLog } from '../state-machine/entities/entity-log.js';
 import { Score } from '../state-machine/indexes/scores.js';
 import { Customer } from '../state-machine/operator/generated/operations.js';
-import { defineMigration } from '../support/releases.js';
+import { defineMigration } from '../../support/releases.js';
 
 const INVOICES = ['things', 'u100', 'invoices'];
 const CARDS = ['things', 'u100', 'cards'];

@@ -1,8 +1,8 @@
 /** Two releases of a workflow with children. The first has a bug in place of the instruction `crash`. */
 import type { Steps } from 'decoraft/workflows';
-import { defineRelease } from '../support/releases.js';
-import { Hall, Script } from '../state-machine/workflows/generated/operations.js';
-import type { Instruction } from '../state-machine/workflows/shop.machine.js';
+import { defineRelease } from '../../support/releases.js';
+import { Hall, Script } from '../../features/workflows/generated/operations.js';
+import type { Instruction } from '../../features/workflows/shop.machine.js';
 
 export class Family extends Script {
   /** `loop` starts that many children, which run the remaining instructions. */

@@ -7,9 +7,9 @@ import {
   runAction,
 } from 'decoraft/internal/dashboard';
 import { onTestFinished } from 'vitest';
-import type { CronJobsClient } from '../../packages/collections/src/cron/generated/cron-jobs.client.js';
-import { parseMetrics } from '../server/monitoring/promtool.js';
-import { VirtualCluster } from '../support/virtual-cluster.js';
+import type { CronJobsClient } from '../../../packages/collections/src/cron/generated/cron-jobs.client.js';
+import { parseMetrics } from '../../features/monitoring/promtool.js';
+import { VirtualCluster } from '../../support/virtual-cluster.js';
 
 /** Starts three nodes in virtual time, and reads the dashboards of node a. */
 export async function startDashboards(machines: () => Readonly<Record<string, StateMachine>>) {

@@ -2,10 +2,10 @@ import type { PageRecord } from 'decoraft/internal/dashboard';
 import { Workflows } from 'decoraft/internal/features/workflows';
 import { entities } from 'decoraft/server';
 import { expect, it, vi } from 'vitest';
-import { WorkflowDashboard } from '../../packages/decoraft/dist/features/workflows/dashboard/workflow-dashboard.js';
-import { collect } from '../state-machine/split/support.js';
-import { Gateway, Hall, Script } from '../state-machine/workflows/generated/operations.js';
-import { ScriptClient } from '../state-machine/workflows/generated/script.client.js';
+import { WorkflowDashboard } from '../../../packages/decoraft/dist/features/workflows/dashboard/workflow-dashboard.js';
+import { collect } from '../../features/split/support.js';
+import { Gateway, Hall, Script } from '../../features/workflows/generated/operations.js';
+import { ScriptClient } from '../../features/workflows/generated/script.client.js';
 import { Family } from './family.js';
 import { startDashboards } from './support.js';
 

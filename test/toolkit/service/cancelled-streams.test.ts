@@ -6,12 +6,12 @@ import { createDeferred } from 'decoraft/internal/base';
 import type { ServerInterceptor } from 'decoraft/internal/rpc/server';
 import { Observer } from 'decoraft/membership';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';
-import { createRequest, EventReader, STREAM } from '../http/support.js';
+import { CounterClient } from '../../../examples/counter/src/generated/counter.client.js';
+import { createRequest, EventReader, STREAM } from '../../features/http/support.js';
 import { TrackerClient } from '../state-machine/pages/generated/tracker.client.js';
 import { createMachines } from '../state-machine/pages/support.js';
-import { scaled } from '../support/seeds.js';
-import { VirtualCluster } from '../support/virtual-cluster.js';
+import { scaled } from '../../support/seeds.js';
+import { VirtualCluster } from '../../support/virtual-cluster.js';
 import { FeedClient } from './generated/feed.client.js';
 import { Feed, LeanFeed } from './generated/operations.js';
 

@@ -23,9 +23,9 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { FaultyLinks } from '../support/faulty-links.js';
-import { closeAll, later } from '../support/later.js';
-import { freePeers } from '../support/node-process.js';
+import { FaultyLinks } from '../../support/faulty-links.js';
+import { closeAll, later } from '../../support/later.js';
+import { freePeers } from '../../support/node-process.js';
 
 const PART_BYTES = 256 * 1024;
 const CONTENT = randomBytes(8 * PART_BYTES + 7);

@@ -3,9 +3,9 @@ import { DecoraftError, type ErrorCode } from 'decoraft/client';
 import { createDeferred } from 'decoraft/internal/base';
 import type { ServerInterceptor } from 'decoraft/internal/rpc/server';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { createRequest, EventReader, readReply, STREAM } from '../http/support.js';
-import { FaultyLinks } from '../support/faulty-links.js';
-import { VirtualCluster } from '../support/virtual-cluster.js';
+import { createRequest, EventReader, readReply, STREAM } from '../../features/http/support.js';
+import { FaultyLinks } from '../../support/faulty-links.js';
+import { VirtualCluster } from '../../support/virtual-cluster.js';
 import { FeedClient } from './generated/feed.client.js';
 import { Feed } from './generated/operations.js';
 

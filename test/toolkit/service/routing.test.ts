@@ -2,8 +2,8 @@
 import { DecoraftError } from 'decoraft/client';
 import { createDeferred, sleep } from 'decoraft/internal/base';
 import { expect, it, onTestFinished } from 'vitest';
-import { FaultyLinks } from '../support/faulty-links.js';
-import { VirtualCluster } from '../support/virtual-cluster.js';
+import { FaultyLinks } from '../../support/faulty-links.js';
+import { VirtualCluster } from '../../support/virtual-cluster.js';
 import { FeedClient } from './generated/feed.client.js';
 import { Feed } from './generated/operations.js';
 

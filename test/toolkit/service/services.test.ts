@@ -4,7 +4,7 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { GreeterClient } from './generated/greeter.client.js';
 import './generated/operations.js';
 import { Greeter } from './greeter.service.js';
-import { closeAll, later } from '../support/later.js';
+import { closeAll, later } from '../../support/later.js';
 
 afterEach(closeAll);
 

@@ -10,13 +10,13 @@ import type { HealthStatus } from 'decoraft/internal/service/client';
 import { addHealth, RpcServer } from 'decoraft/parts';
 import { createFunctionService, type DecoraftNode, type NodeOptions, startNode } from 'decoraft/server';
 import { afterEach, describe, expect, it } from 'vitest';
-import { Counter } from '../../examples/counter/src/counter.machine.js';
-import '../../examples/counter/src/generated/operations.js';
-import { freePeers } from '../support/node-process.js';
+import { Counter } from '../../../examples/counter/src/counter.machine.js';
+import '../../../examples/counter/src/generated/operations.js';
+import { freePeers } from '../../support/node-process.js';
 import { GreeterClient } from './generated/greeter.client.js';
 import './generated/operations.js';
 import { Greeter } from './greeter.service.js';
-import { closeAll, later } from '../support/later.js';
+import { closeAll, later } from '../../support/later.js';
 
 afterEach(closeAll);
 

@@ -4,11 +4,11 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { connect } from 'decoraft/client';
 import { expect, it, onTestFinished } from 'vitest';
-import { KeyValueClient } from '../../examples/key-value/src/generated/key-value.client.js';
-import { freePeers, NodeProcess, until } from '../support/node-process.js';
-import { ProcessCluster } from '../support/process-cluster.js';
+import { KeyValueClient } from '../../../examples/key-value/src/generated/key-value.client.js';
+import { freePeers, NodeProcess, until } from '../../support/node-process.js';
+import { ProcessCluster } from '../../support/process-cluster.js';
 
-const DECORAFT = fileURLToPath(new URL('../../packages/cli/dist/main.js', import.meta.url));
+const DECORAFT = fileURLToPath(new URL('../../../packages/cli/dist/main.js', import.meta.url));
 const WRITERS = 8;
 const WRITES_BEFORE = 400;
 

@@ -5,8 +5,8 @@ import { expect, it } from 'vitest';
 import { installsIn, findViolations } from './crash/crash-checks.js';
 import { CrashLoad, Ledger } from './crash/crash-load.js';
 import { type CrashPlan, planCrash } from './crash/crash-plan.js';
-import { ProcessCluster } from '../support/process-cluster.js';
-import { scaled, SEED } from '../support/seeds.js';
+import { ProcessCluster } from '../../support/process-cluster.js';
+import { scaled, SEED } from '../../support/seeds.js';
 
 const ROUNDS = Number(process.env['DECORAFT_CRASH_ROUNDS'] ?? scaled(10));
 const ROUNDS_PER_CHECK = 5;

@@ -8,8 +8,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, it, onTestFailed, onTestFinished } from 'vitest';
-import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';
-import { freePeers } from '../support/node-process.js';
+import { CounterClient } from '../../../examples/counter/src/generated/counter.client.js';
+import { freePeers } from '../../support/node-process.js';
 
 /** Nothing, a part of a TLS handshake, a part of a request, and a request whose connection stays open. */
 const GREETINGS = [

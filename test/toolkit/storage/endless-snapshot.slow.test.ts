@@ -1,9 +1,9 @@
 import { decodeValue, type Dialer, encodeValue, splitFrames } from 'decoraft/internal/rpc';
 import { afterEach, beforeEach, expect, it, onTestFinished, vi } from 'vitest';
-import type { Counter } from '../../examples/counter/src/counter.machine.js';
-import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';
-import { FullReplica } from '../support/replicas.js';
-import { VirtualCluster } from '../support/virtual-cluster.js';
+import type { Counter } from '../../../examples/counter/src/counter.machine.js';
+import { CounterClient } from '../../../examples/counter/src/generated/counter.client.js';
+import { FullReplica } from '../../support/replicas.js';
+import { VirtualCluster } from '../../support/virtual-cluster.js';
 
 let cluster: VirtualCluster;
 let counter: CounterClient;

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 
 const ENGINE = '@harperfast/rocksdb-js';
-const inRepository = (path: string): URL => new URL(`../../${path}`, import.meta.url);
+const inRepository = (path: string): URL => new URL(`../../../${path}`, import.meta.url);
 const read = (path: string): string => readFileSync(inRepository(path), 'utf8');
 const version: string = JSON.parse(read('packages/decoraft/package.json')).optionalDependencies[ENGINE];
 

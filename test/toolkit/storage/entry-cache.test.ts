@@ -5,7 +5,7 @@ import { afterEach, beforeEach, expect, it } from 'vitest';
 import { Board } from '../state-machine/commands/message-limits/board.machine.js';
 import { BoardClient } from '../state-machine/commands/message-limits/generated/board.client.js';
 import '../state-machine/commands/message-limits/generated/operations.js';
-import { VirtualCluster } from '../support/virtual-cluster.js';
+import { VirtualCluster } from '../../support/virtual-cluster.js';
 
 const IDS = ['a', 'b', 'c'];
 const TEXT_BYTES = 100_000;

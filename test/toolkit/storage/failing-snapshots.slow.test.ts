@@ -2,10 +2,10 @@ import { connect } from 'decoraft/client';
 import { noopLogger } from 'decoraft/internal/base';
 import { startNode } from 'decoraft/server';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';
-import { Project } from '../project/project.js';
-import { freePeers } from '../support/node-process.js';
-import { SourceCounter } from '../support/source-counter.js';
+import { CounterClient } from '../../../examples/counter/src/generated/counter.client.js';
+import { Project } from '../../project/project.js';
+import { freePeers } from '../../support/node-process.js';
+import { SourceCounter } from '../../support/source-counter.js';
 
 it('`decoraft status` fails until a snapshot succeeds', async () => {
   const project = new Project({});

@@ -1,8 +1,8 @@
 import { SimulatedDisk, systemError } from 'decoraft/internal/storage/simulated';
 import { durableStorage } from 'decoraft/parts';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';
-import { VirtualCluster } from '../support/virtual-cluster.js';
+import { CounterClient } from '../../../examples/counter/src/generated/counter.client.js';
+import { VirtualCluster } from '../../support/virtual-cluster.js';
 
 /** Small, so that the log soon needs another file. */
 const SEGMENT_BYTES = 4_096;

@@ -5,10 +5,10 @@ import { noopLogger } from 'decoraft/internal/base';
 import { connect, HEALTH_SERVICE, HealthClient } from 'decoraft/client';
 import { type DecoraftNode, type NodeOptions, startNode } from 'decoraft/server';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { Counter } from '../../examples/counter/src/counter.machine.js';
-import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';
-import '../../examples/counter/src/generated/operations.js';
-import { freePeers, until } from '../support/node-process.js';
+import { Counter } from '../../../examples/counter/src/counter.machine.js';
+import { CounterClient } from '../../../examples/counter/src/generated/counter.client.js';
+import '../../../examples/counter/src/generated/operations.js';
+import { freePeers, until } from '../../support/node-process.js';
 
 let root: string;
 let peers: Record<string, string>;

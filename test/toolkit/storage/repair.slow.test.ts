@@ -6,7 +6,7 @@ import { entities } from 'decoraft/server';
 import { afterEach, expect, it } from 'vitest';
 import { Room } from '../state-machine/entities/generated/operations.js';
 import { RoomClient } from '../state-machine/entities/generated/room.client.js';
-import { VirtualCluster } from '../support/virtual-cluster.js';
+import { VirtualCluster } from '../../support/virtual-cluster.js';
 
 const machines = () => ({ rooms: entities(Room) });
 const PLACED = { groups: { chat: () => ({ machines: machines() }) } };

@@ -1,8 +1,8 @@
 import type { Dialer } from 'decoraft/internal/rpc';
 import { afterEach, describe, expect, it, onTestFinished } from 'vitest';
-import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';
-import { SourceCounter } from '../support/source-counter.js';
-import { VirtualCluster } from '../support/virtual-cluster.js';
+import { CounterClient } from '../../../examples/counter/src/generated/counter.client.js';
+import { SourceCounter } from '../../support/source-counter.js';
+import { VirtualCluster } from '../../support/virtual-cluster.js';
 
 const BALLAST_BYTES = 3_000_000;
 const PIECE_BYTES = 128 * 1024;

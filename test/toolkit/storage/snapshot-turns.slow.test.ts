@@ -1,8 +1,8 @@
 import { memoryStorage, type Storage } from 'decoraft/parts';
 import { afterEach, expect, it } from 'vitest';
-import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';
-import { SourceCounter } from '../support/source-counter.js';
-import { VirtualCluster } from '../support/virtual-cluster.js';
+import { CounterClient } from '../../../examples/counter/src/generated/counter.client.js';
+import { SourceCounter } from '../../support/source-counter.js';
+import { VirtualCluster } from '../../support/virtual-cluster.js';
 
 let cluster: VirtualCluster;
 

@@ -5,7 +5,7 @@
 import type { ChildProcess } from 'node:child_process';
 import { type Cluster, connect } from 'decoraft/client';
 import { type MembershipChange, Observer } from 'decoraft/membership';
-import { until } from '../../support/node-process.js';
+import { until } from '../../../support/node-process.js';
 import { end, start } from './processes.js';
 
 /** The only argument is the addresses of the nodes by ID, as JSON. */

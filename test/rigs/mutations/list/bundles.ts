@@ -17,7 +17,7 @@ export const BUNDLES: readonly Mutation[] = [
     file: 'packages/decoraft/src/toolkit/protocol/fingerprint.ts',
     find: 'older[part] !== newer[part]',
     replace: 'part !== BUNDLE_PART && older[part] !== newer[part]',
-    test: 'test/state-machine/upgrades/rollback.slow.test.ts',
+    test: 'test/toolkit/state-machine/upgrades/rollback.slow.test.ts',
     title: 'whose other code differs',
   },
   {

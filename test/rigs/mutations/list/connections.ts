@@ -4,56 +4,56 @@ import type { Mutation } from '../mutation.js';
 export const CONNECTIONS: readonly Mutation[] = [
   {
     name: 'actAs: any user may act as another',
-    test: 'test/state-machine/access/act-as.slow.test.ts',
+    test: 'test/toolkit/state-machine/access/act-as.slow.test.ts',
     file: 'packages/decoraft/src/toolkit/rpc/security/access.ts',
     find: 'identity.principal.roles.some(isTrusted)',
     replace: 'identity.principal.roles.some(isTrusted) || true',
   },
   {
     name: 'actAs: a backend gains a role',
-    test: 'test/state-machine/access/act-as.slow.test.ts',
+    test: 'test/toolkit/state-machine/access/act-as.slow.test.ts',
     file: 'packages/decoraft/src/toolkit/rpc/security/access.ts',
     find: '(role) => !roles.includes(role)',
     replace: '() => false',
   },
   {
     name: 'actAs: a revoked user keeps its streams',
-    test: 'test/state-machine/access/act-as.slow.test.ts',
+    test: 'test/toolkit/state-machine/access/act-as.slow.test.ts',
     file: 'packages/decoraft/src/toolkit/rpc/server/connection.ts',
     find: '    else this.#dispatcher?.stopRevokedStreams();\n',
     replace: '',
   },
   {
     name: 'actAs: users share a live query',
-    test: 'test/state-machine/access/act-as.slow.test.ts',
+    test: 'test/toolkit/state-machine/access/act-as.slow.test.ts',
     file: 'packages/decoraft/src/toolkit/client/reads/live-cache.ts',
     find: '      encodeUser(options),\n',
     replace: '      encodeUser({}),\n',
   },
   {
     name: 'actAs: a user does not wait for its quota of work',
-    test: 'test/state-machine/access/act-as.crowd.slow.test.ts',
+    test: 'test/toolkit/state-machine/access/act-as.crowd.slow.test.ts',
     file: 'packages/decoraft/src/toolkit/rpc/server/dispatcher.ts',
     find: 'pass.isActing ? pass.account?.whenReady()',
     replace: 'pass.isActing ? undefined',
   },
   {
     name: 'actAs: large results close the connection of all users',
-    test: 'test/state-machine/access/act-as.crowd.slow.test.ts',
+    test: 'test/toolkit/state-machine/access/act-as.crowd.slow.test.ts',
     file: 'packages/decoraft/src/toolkit/rpc/server/connection.ts',
     find: 'USERS_BUFFER_SHARE = 0.75',
     replace: 'USERS_BUFFER_SHARE = Infinity',
   },
   {
     name: 'actAs: idle users keep their sessions',
-    test: 'test/state-machine/access/act-as.crowd.slow.test.ts',
+    test: 'test/toolkit/state-machine/access/act-as.crowd.slow.test.ts',
     file: 'packages/decoraft/src/toolkit/client/user-epochs.ts',
     find: '      void user.epoch.close();\n',
     replace: '',
   },
   {
     name: 'a closing server keeps a connection that was being established',
-    test: 'packages/decoraft/test/rpc/rpc-server.test.ts',
+    test: 'packages/decoraft/test/toolkit/rpc/rpc-server.test.ts',
     title: 'a connection that opens while the server closes',
     file: 'packages/decoraft/src/toolkit/rpc/server/rpc-server.ts',
     find: '    this.#hasClosed = true;\n',
@@ -61,7 +61,7 @@ export const CONNECTIONS: readonly Mutation[] = [
   },
   {
     name: 'a vote request waits for the backoff of its connection',
-    test: 'packages/decoraft/test/host/peer-connections.test.ts',
+    test: 'packages/decoraft/test/toolkit/host/peer-connections.test.ts',
     title: 'dials a restarted peer at once',
     point: 'C10',
     file: 'packages/decoraft/src/toolkit/host/peers/peer-connections.ts',
@@ -70,7 +70,7 @@ export const CONNECTIONS: readonly Mutation[] = [
   },
   {
     name: 'a vote request is lost on the connection to a node without power',
-    test: 'packages/decoraft/test/host/peer-connections.test.ts',
+    test: 'packages/decoraft/test/toolkit/host/peer-connections.test.ts',
     title: 'repeats a message on the next connection',
     point: 'C10',
     file: 'packages/decoraft/src/toolkit/host/peers/peer-connections.ts',
@@ -79,7 +79,7 @@ export const CONNECTIONS: readonly Mutation[] = [
   },
   {
     name: 'a client never refreshes its list of members',
-    test: 'test/membership/membership.test.ts',
+    test: 'test/features/membership/membership.test.ts',
     title: 'continues with the current members, which it learned',
     file: 'packages/decoraft/src/toolkit/client/cluster.ts',
     find: '    this.#memberRefresher.start();\n',
@@ -87,7 +87,7 @@ export const CONNECTIONS: readonly Mutation[] = [
   },
   {
     name: 'an event stream only follows a new leader after its first item',
-    test: 'test/rpc/links/dead-connections.test.ts',
+    test: 'test/toolkit/rpc/links/dead-connections.test.ts',
     title: 'an event stream that was requested from a dead node',
     file: 'packages/decoraft/src/toolkit/client/events/event-dispatcher.ts',
     find: 'this.#session !== undefined && this.#requestedFrom?.address !== address',
@@ -95,7 +95,7 @@ export const CONNECTIONS: readonly Mutation[] = [
   },
   {
     name: 'an event stream does not follow the leader that answers a command',
-    test: 'test/rpc/links/dead-connections.test.ts',
+    test: 'test/toolkit/rpc/links/dead-connections.test.ts',
     title: 'an event stream that was requested from a dead node',
     file: 'packages/decoraft/src/toolkit/client/connection/nodes.ts',
     find: '    this.onLeaderConfirmed?.(address);\n',
@@ -103,7 +103,7 @@ export const CONNECTIONS: readonly Mutation[] = [
   },
   {
     name: 'a relayed event stream stays with a dead follower',
-    test: 'packages/decoraft/test/client/events.dead-hosts.test.ts',
+    test: 'packages/decoraft/test/toolkit/client/events.dead-hosts.test.ts',
     title: 'a relayed event stream without a response',
     file: 'packages/decoraft/src/toolkit/client/events/event-dispatcher.ts',
     find: '!this.#reader.isLive || this.#reader.isSilent',
@@ -111,7 +111,7 @@ export const CONNECTIONS: readonly Mutation[] = [
   },
   {
     name: 'a command on a dead connection blocks the later ones',
-    test: 'test/rpc/links/dead-connections.test.ts',
+    test: 'test/toolkit/rpc/links/dead-connections.test.ts',
     title: 'a command that was sent over a dead connection',
     file: 'packages/decoraft/src/toolkit/client/commands/command-pipeline.ts',
     find: 'isOutOfOrder(error) ? Math.min(this.#pending.firstKey, sequence) : sequence',
@@ -119,7 +119,7 @@ export const CONNECTIONS: readonly Mutation[] = [
   },
   {
     name: 'a client keeps a connection on which a call has timed out',
-    test: 'test/rpc/links/dead-connections.test.ts',
+    test: 'test/toolkit/rpc/links/dead-connections.test.ts',
     title: 'a client replaces its only connection after one timeout',
     file: 'packages/decoraft/src/toolkit/client/connection/group-call.ts',
     find: 'nodes.doubtConnection(route);',
@@ -127,7 +127,7 @@ export const CONNECTIONS: readonly Mutation[] = [
   },
   {
     name: 'a client with a dead connection does not dial the restarted nodes',
-    test: 'packages/decoraft/test/client/nodes.standbys.test.ts',
+    test: 'packages/decoraft/test/toolkit/client/nodes.standbys.test.ts',
     title: 'a timeout dials the standbys that are not connected',
     file: 'packages/decoraft/src/toolkit/client/connection/nodes.ts',
     find: 'if (other !== address) this.#connectInBackground(other);',
@@ -135,7 +135,7 @@ export const CONNECTIONS: readonly Mutation[] = [
   },
   {
     name: 'a dead host keeps a client from a restarted node',
-    test: 'packages/decoraft/test/client/nodes.dead-hosts.test.ts',
+    test: 'packages/decoraft/test/toolkit/client/nodes.dead-hosts.test.ts',
     title: 'a call reaches a restarted node while the connection to another one hangs',
     file: 'packages/decoraft/src/toolkit/client/connection/nodes.ts',
     find: 'dial([...configured, ...others])',
@@ -143,7 +143,7 @@ export const CONNECTIONS: readonly Mutation[] = [
   },
   {
     name: 'a dead leader keeps a client from the followers',
-    test: 'packages/decoraft/test/client/nodes.dead-hosts.test.ts',
+    test: 'packages/decoraft/test/toolkit/client/nodes.dead-hosts.test.ts',
     title: 'calls go through a follower while the connection to the leader hangs',
     file: 'packages/decoraft/src/toolkit/client/connection/nodes.ts',
     find: 'this.#limitAttempt(this.to(leader, signal))',
@@ -151,7 +151,7 @@ export const CONNECTIONS: readonly Mutation[] = [
   },
   {
     name: 'a node does not report a silent peer',
-    test: 'test/rpc/links/vanished-host.slow.test.ts',
+    test: 'test/toolkit/rpc/links/vanished-host.slow.test.ts',
     title: 'every caller continues',
     file: 'packages/decoraft/src/toolkit/server/group/server-links.ts',
     find: 'void server.reportSilence(responsive);',
@@ -159,7 +159,7 @@ export const CONNECTIONS: readonly Mutation[] = [
   },
   {
     name: 'a new leader does not hasten the report',
-    test: 'test/rpc/links/vanished-host.slow.test.ts',
+    test: 'test/toolkit/rpc/links/vanished-host.slow.test.ts',
     title: 'soon after the election',
     file: 'packages/decoraft/src/toolkit/host/peers/peer-watch.ts',
     find: 'peer.quietMs + this.#tickMs >= this.#electionMs',
@@ -167,7 +167,7 @@ export const CONNECTIONS: readonly Mutation[] = [
   },
   {
     name: 'a probe ignores its response',
-    test: 'test/rpc/links/vanished-host.slow.test.ts',
+    test: 'test/toolkit/rpc/links/vanished-host.slow.test.ts',
     title: 'a node that the client reaches',
     file: 'packages/decoraft/src/toolkit/rpc/client-channel.ts',
     find: 'this.#messageCount !== messageCount',
@@ -175,7 +175,7 @@ export const CONNECTIONS: readonly Mutation[] = [
   },
   {
     name: 'silence fails the calls of services',
-    test: 'test/rpc/links/vanished-host.slow.test.ts',
+    test: 'test/toolkit/rpc/links/vanished-host.slow.test.ts',
     title: 'a call of a service',
     file: 'packages/decoraft/src/toolkit/rpc/client-channel.ts',
     find: 'isRepeatable = false,',
@@ -183,7 +183,7 @@ export const CONNECTIONS: readonly Mutation[] = [
   },
   {
     name: 'a page ignores missing pulses',
-    test: 'test/rpc/links/idle-pages.slow.test.ts',
+    test: 'test/toolkit/rpc/links/idle-pages.slow.test.ts',
     title: 'only node is silent',
     file: 'packages/decoraft/src/toolkit/rpc/pulses.ts',
     find: '    onMissed();\n',
@@ -191,7 +191,7 @@ export const CONNECTIONS: readonly Mutation[] = [
   },
   {
     name: 'only timers send heartbeats',
-    test: 'test/rpc/links/idle-pages.slow.test.ts',
+    test: 'test/toolkit/rpc/links/idle-pages.slow.test.ts',
     title: 'a background tab',
     file: 'packages/decoraft/src/toolkit/client/cluster.ts',
     find: 'events.handlePulse()',
@@ -199,7 +199,7 @@ export const CONNECTIONS: readonly Mutation[] = [
   },
   {
     name: 'the holder of a lock counts as idle',
-    test: 'test/rpc/links/idle-pages.slow.test.ts',
+    test: 'test/toolkit/rpc/links/idle-pages.slow.test.ts',
     title: 'a lock sends a heartbeat',
     file: 'packages/decoraft/src/toolkit/client/commands/session-keep-alive.ts',
     find: '!this.#doubt && ',
@@ -207,7 +207,7 @@ export const CONNECTIONS: readonly Mutation[] = [
   },
   {
     name: 'a page that waits counts as idle',
-    test: 'test/rpc/links/idle-pages.slow.test.ts',
+    test: 'test/toolkit/rpc/links/idle-pages.slow.test.ts',
     title: 'a lock sends a heartbeat',
     file: 'packages/decoraft/src/toolkit/client/events/event-dispatcher.ts',
     find: '!options.isWaiting() && ',
@@ -215,7 +215,7 @@ export const CONNECTIONS: readonly Mutation[] = [
   },
   {
     name: 'an idle page delays its acknowledgements',
-    test: 'test/rpc/links/idle-pages.slow.test.ts',
+    test: 'test/toolkit/rpc/links/idle-pages.slow.test.ts',
     title: 'acknowledges each event',
     file: 'packages/decoraft/src/toolkit/client/events/event-dispatcher.ts',
     find: 'this.#consumers.size === 0 && ',
@@ -223,7 +223,7 @@ export const CONNECTIONS: readonly Mutation[] = [
   },
   {
     name: 'a backend counts as a page',
-    test: 'test/rpc/links/idle-pages.slow.test.ts',
+    test: 'test/toolkit/rpc/links/idle-pages.slow.test.ts',
     title: 'a backend sends',
     file: 'packages/decoraft/src/toolkit/rpc/server/connection.ts',
     find: 'servesOthers === false',
@@ -231,7 +231,7 @@ export const CONNECTIONS: readonly Mutation[] = [
   },
   {
     name: 'pulses report no change of members',
-    test: 'test/rpc/links/idle-pages.slow.test.ts',
+    test: 'test/toolkit/rpc/links/idle-pages.slow.test.ts',
     title: 'fetches the members',
     file: 'packages/decoraft/src/toolkit/rpc/server/rpc-server.ts',
     find: 'memberChanges += 1',
@@ -239,7 +239,7 @@ export const CONNECTIONS: readonly Mutation[] = [
   },
   {
     name: 'a query leaves every node that it blocks',
-    test: 'test/rpc/links/vanished-host.slow.test.ts',
+    test: 'test/toolkit/rpc/links/vanished-host.slow.test.ts',
     title: 'a query leaves only',
     file: 'packages/decoraft/src/toolkit/client/connection/retry.ts',
     find: 'outlastsSilence ||= isSilence(error);',
@@ -247,7 +247,7 @@ export const CONNECTIONS: readonly Mutation[] = [
   },
   {
     name: 'a follower waits for its silent leader',
-    test: 'test/rpc/links/vanished-host.slow.test.ts',
+    test: 'test/toolkit/rpc/links/vanished-host.slow.test.ts',
     title: 'every caller continues',
     file: 'packages/decoraft/src/toolkit/host/services/leader-forwarder.ts',
     find: 'endsOnSilence = true,',
@@ -255,7 +255,7 @@ export const CONNECTIONS: readonly Mutation[] = [
   },
   {
     name: 'a peer without the method blames the caller',
-    test: 'packages/decoraft/test/host/peer-errors.test.ts',
+    test: 'packages/decoraft/test/toolkit/host/peer-errors.test.ts',
     title: 'lacks the method',
     file: 'packages/decoraft/src/toolkit/host/peers/peer-errors.ts',
     find: "error.code === 'Unimplemented' || ",

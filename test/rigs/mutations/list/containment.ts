@@ -2,7 +2,7 @@ import type { Mutation } from '../mutation.js';
 
 const HOST = 'packages/decoraft/src/toolkit/host';
 const STATE_MACHINE = 'packages/decoraft/src/toolkit/state-machine';
-const test = 'test/host/containment/scenarios.slow.test.ts';
+const test = 'test/toolkit/host/containment/scenarios.slow.test.ts';
 
 export const CONTAINMENT: readonly Mutation[] = [
   {
@@ -10,7 +10,7 @@ export const CONTAINMENT: readonly Mutation[] = [
     file: 'packages/decoraft/src/toolkit/sandbox/watchdog.ts',
     find: "process.once('exit', ",
     replace: "process.once('SIGPIPE', ",
-    test: 'test/host/containment/sandbox.process.test.ts',
+    test: 'test/toolkit/host/containment/sandbox.process.test.ts',
     title: 'does not mention a debugger',
   },
   {
@@ -139,7 +139,7 @@ export const CONTAINMENT: readonly Mutation[] = [
     file: 'packages/decoraft/src/toolkit/state-machine/modules/program.ts',
     find: 'onFault(this.dropLasting);',
     replace: '',
-    test: 'test/host/containment/fresh-code.slow.test.ts',
+    test: 'test/toolkit/host/containment/fresh-code.slow.test.ts',
     title: 'after a call is stopped in',
   },
   {
@@ -147,7 +147,7 @@ export const CONTAINMENT: readonly Mutation[] = [
     file: 'packages/decoraft/src/toolkit/state-machine/modules/program.ts',
     find: 'if (!slot) return new Scope(COMPUTED.outside, this.#borrow);',
     replace: 'if (!slot?.isInput) return this.#getLasting();',
-    test: 'test/host/containment/fresh-code.slow.test.ts',
+    test: 'test/toolkit/host/containment/fresh-code.slow.test.ts',
     title: 'if its undo log ends a library',
   },
   {

@@ -1,7 +1,7 @@
 import type { Mutation } from '../mutation.js';
 
 const MACHINE = 'packages/decoraft/src/toolkit/state-machine';
-const TEST = 'test/state-machine/entities/creation.test.ts';
+const TEST = 'test/toolkit/state-machine/entities/creation.test.ts';
 
 export const CREATION: readonly Mutation[] = [
   {
@@ -48,7 +48,7 @@ export const CREATION: readonly Mutation[] = [
   },
   {
     name: 'creation: one user fills the room for late messages',
-    test: 'test/state-machine/entities/creation.test.ts',
+    test: 'test/toolkit/state-machine/entities/creation.test.ts',
     file: 'packages/decoraft/src/toolkit/state-machine/replica/messages/message-state.ts',
     find: 'countCall(this.#lateByUser, message, change);',
     replace: '',
@@ -77,7 +77,7 @@ export const CREATION: readonly Mutation[] = [
   },
   {
     name: 'creation: a repair skips the commands that have not found their entity',
-    test: 'test/state-machine/repair/candidate.test.ts',
+    test: 'test/features/repair/candidate.test.ts',
     file: 'packages/decoraft/src/features/repair/candidate.ts',
     find: "  'NotFound',\n  'PermissionDenied',",
     replace: "  'PermissionDenied',",

@@ -8,7 +8,7 @@ const WITHOUT_CLOCK = 'test/project/without-clock.slow.test.ts';
 export const DETERMINISM: readonly Mutation[] = [
   {
     name: 'each replica seeds the random numbers of a command itself',
-    test: 'packages/decoraft/test/state-machine/context.test.ts',
+    test: 'packages/decoraft/test/toolkit/state-machine/context.test.ts',
     point: 'C48',
     focus: 'common',
     file: 'packages/decoraft/src/toolkit/state-machine/transaction/changes.ts',
@@ -17,7 +17,7 @@ export const DETERMINISM: readonly Mutation[] = [
   },
   {
     name: 'the fingerprint is ignored',
-    test: 'test/state-machine/upgrades/releases.test.ts',
+    test: 'test/toolkit/state-machine/upgrades/releases.test.ts',
     file: 'packages/decoraft/src/toolkit/state-machine/replica/machines/mismatches.ts',
     find: ' && findChangedParts(code?.fingerprint, own.code?.fingerprint).length === 0;',
     replace: ';',
@@ -36,7 +36,7 @@ export const DETERMINISM: readonly Mutation[] = [
   },
   {
     name: 'a command reads the local clock of its replica',
-    test: 'packages/decoraft/test/state-machine/context.test.ts',
+    test: 'packages/decoraft/test/toolkit/state-machine/context.test.ts',
     point: 'C48',
     focus: 'common',
     file: 'packages/decoraft/src/toolkit/state-machine/transaction/changes.ts',
@@ -73,7 +73,7 @@ export const DETERMINISM: readonly Mutation[] = [
   },
   {
     name: 'an entry is applied twice after a restart',
-    test: 'packages/decoraft/test/state-machine/replica-snapshot.slow.test.ts',
+    test: 'packages/decoraft/test/toolkit/state-machine/replica-snapshot.slow.test.ts',
     point: 'C46',
     focus: 'snapshots',
     file: 'packages/decoraft/src/toolkit/state-machine/replica/replica-core.ts',

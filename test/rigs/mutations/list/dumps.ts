@@ -1,10 +1,10 @@
 import type { Mutation } from '../mutation.js';
 
 const SOURCE = 'packages/decoraft/src';
-const COMMANDS = 'test/replay/dump/commands.slow.test.ts';
-const IMPORT_DUMP = 'test/replay/dump/import-dump.slow.test.ts';
-const IMPORT_SELECT = 'test/replay/dump/import-select.slow.test.ts';
-const RECORDS = 'test/replay/dump/records.slow.test.ts';
+const COMMANDS = 'test/features/dump/commands.slow.test.ts';
+const IMPORT_DUMP = 'test/features/dump/import-dump.slow.test.ts';
+const IMPORT_SELECT = 'test/features/dump/import-select.slow.test.ts';
+const RECORDS = 'test/features/dump/records.slow.test.ts';
 
 export const DUMPS: readonly Mutation[] = [
   {
@@ -148,7 +148,7 @@ export const DUMPS: readonly Mutation[] = [
     file: `${SOURCE}/toolkit/state-machine/features/operator/imports.ts`,
     find: 'found ??= ',
     replace: 'found = ',
-    test: 'test/state-machine/repair/candidate.test.ts',
+    test: 'test/features/repair/candidate.test.ts',
     title: 'all parts of an import',
   },
   {

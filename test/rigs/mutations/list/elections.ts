@@ -4,7 +4,7 @@ import type { Mutation } from '../mutation.js';
 export const ELECTIONS: readonly Mutation[] = [
   {
     name: 'a vote is not persisted',
-    test: 'packages/decoraft/test/raft/election.test.ts',
+    test: 'packages/decoraft/test/toolkit/raft/election.test.ts',
     point: 'C1',
     focus: 'disks',
     file: 'packages/decoraft/src/toolkit/raft/outbox.ts',
@@ -13,7 +13,7 @@ export const ELECTIONS: readonly Mutation[] = [
   },
   {
     name: 'the term is lost on restart',
-    test: 'packages/decoraft/test/raft/election.test.ts',
+    test: 'packages/decoraft/test/toolkit/raft/election.test.ts',
     point: 'C1',
     focus: 'common',
     file: 'packages/decoraft/src/toolkit/raft/state.ts',
@@ -31,7 +31,7 @@ export const ELECTIONS: readonly Mutation[] = [
   },
   {
     name: 'stepping down in the same term clears the vote',
-    test: 'packages/decoraft/test/raft/election.test.ts',
+    test: 'packages/decoraft/test/toolkit/raft/election.test.ts',
     point: 'C2',
     focus: 'elections',
     file: 'packages/decoraft/src/toolkit/raft/roles.ts',
@@ -40,7 +40,7 @@ export const ELECTIONS: readonly Mutation[] = [
   },
   {
     name: 'a node votes for several candidates in one term',
-    test: 'packages/decoraft/test/raft/election.test.ts',
+    test: 'packages/decoraft/test/toolkit/raft/election.test.ts',
     point: 'C2',
     focus: 'elections',
     file: 'packages/decoraft/src/toolkit/raft/election.ts',
@@ -49,7 +49,7 @@ export const ELECTIONS: readonly Mutation[] = [
   },
   {
     name: 'logs are compared by length only',
-    test: 'packages/decoraft/test/raft/log.test.ts',
+    test: 'packages/decoraft/test/toolkit/raft/log.test.ts',
     point: 'C3',
     focus: 'elections',
     file: 'packages/decoraft/src/toolkit/raft/log.ts',
@@ -58,7 +58,7 @@ export const ELECTIONS: readonly Mutation[] = [
   },
   {
     name: 'logs are compared by term only',
-    test: 'packages/decoraft/test/raft/log.test.ts',
+    test: 'packages/decoraft/test/toolkit/raft/log.test.ts',
     point: 'C3',
     focus: 'elections',
     file: 'packages/decoraft/src/toolkit/raft/log.ts',
@@ -67,7 +67,7 @@ export const ELECTIONS: readonly Mutation[] = [
   },
   {
     name: 'a duplicate vote counts twice',
-    test: 'packages/decoraft/test/raft/election.test.ts',
+    test: 'packages/decoraft/test/toolkit/raft/election.test.ts',
     point: 'C4',
     focus: 'storms',
     file: 'packages/decoraft/src/toolkit/raft/tracker.ts',
@@ -77,7 +77,7 @@ export const ELECTIONS: readonly Mutation[] = [
   },
   {
     name: 'a pre-vote request advances the term of its receiver',
-    test: 'packages/decoraft/test/raft/election.test.ts',
+    test: 'packages/decoraft/test/toolkit/raft/election.test.ts',
     point: 'C5',
     focus: 'storms',
     file: 'packages/decoraft/src/toolkit/raft/terms.ts',
@@ -87,7 +87,7 @@ export const ELECTIONS: readonly Mutation[] = [
   },
   {
     name: 'a stale leader receives no response',
-    test: 'packages/decoraft/test/raft/interaction.test.ts',
+    test: 'packages/decoraft/test/toolkit/raft/interaction.test.ts',
     point: 'C5',
     focus: 'stuck',
     file: 'packages/decoraft/src/toolkit/raft/terms.ts',
@@ -96,7 +96,7 @@ export const ELECTIONS: readonly Mutation[] = [
   },
   {
     name: 'a follower with a live leader grants votes',
-    test: 'packages/decoraft/test/raft/election.test.ts',
+    test: 'packages/decoraft/test/toolkit/raft/election.test.ts',
     point: 'C6',
     focus: 'quiet',
     file: 'packages/decoraft/src/toolkit/raft/terms.ts',
@@ -105,7 +105,7 @@ export const ELECTIONS: readonly Mutation[] = [
   },
   {
     name: 'one follower that is refused by its leader unseats it',
-    test: 'packages/decoraft/test/raft/failover.test.ts',
+    test: 'packages/decoraft/test/toolkit/raft/failover.test.ts',
     point: 'C6',
     focus: 'failovers',
     file: 'packages/decoraft/src/toolkit/raft/failover.ts',
@@ -122,7 +122,7 @@ export const ELECTIONS: readonly Mutation[] = [
   },
   {
     name: 'a server that may not campaign protects a lost leader forever',
-    test: 'packages/decoraft/test/raft/election.test.ts',
+    test: 'packages/decoraft/test/toolkit/raft/election.test.ts',
     title: 'also ends on a server that may not campaign',
     point: 'C8',
     file: 'packages/decoraft/src/toolkit/raft/election.ts',

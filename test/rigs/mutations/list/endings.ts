@@ -2,9 +2,9 @@ import type { Mutation } from '../mutation.js';
 
 const CLIENT = 'packages/decoraft/src/toolkit/client';
 const COLLECTIONS = 'packages/collections/src';
-const CALLBACKS_TEST = 'test/client/endings/callbacks.slow.test.ts';
-const ENTRIES_TEST = 'test/client/endings/ephemeral-entries.slow.test.ts';
-const HOLDERS_TEST = 'test/client/endings/holders.slow.test.ts';
+const CALLBACKS_TEST = 'test/toolkit/client/endings/callbacks.slow.test.ts';
+const ENTRIES_TEST = 'test/toolkit/client/endings/ephemeral-entries.slow.test.ts';
+const HOLDERS_TEST = 'test/toolkit/client/endings/holders.slow.test.ts';
 
 /** The end of a client's session: callbacks and ephemeral entries return, and holders are fenced. */
 export const ENDINGS: readonly Mutation[] = [
@@ -50,7 +50,7 @@ export const ENDINGS: readonly Mutation[] = [
   },
   {
     name: 'a queued command runs in the next session',
-    test: 'test/state-machine/sessions/session-expiry.slow.test.ts',
+    test: 'test/toolkit/state-machine/sessions/session-expiry.slow.test.ts',
     title: 'wait for room in the window',
     file: `${CLIENT}/commands/command-executor.ts`,
     find: '    if (this.#options.user !== undefined) return;\n',

@@ -1,14 +1,14 @@
 import type { Mutation } from '../mutation.js';
 
 const SOURCES = 'packages/decoraft/src';
-const test = 'test/state-machine/erasure/erase.slow.test.ts';
-const OWNERS = 'test/state-machine/erasure/owners.slow.test.ts';
-const TIMERS = 'test/state-machine/erasure/shared-timers.slow.test.ts';
+const test = 'test/features/erasure/erase.slow.test.ts';
+const OWNERS = 'test/features/erasure/owners.slow.test.ts';
+const TIMERS = 'test/features/erasure/shared-timers.slow.test.ts';
 
 export const ERASURES: readonly Mutation[] = [
   {
     name: 'erasure: an export reveals the secrets in a cycle',
-    test: 'test/state-machine/erasure/reports.slow.test.ts',
+    test: 'test/features/erasure/reports.slow.test.ts',
     file: `${SOURCES}/features/erasure/export.ts`,
     find: 'revealsSecrets ? state',
     replace: 'true ? state',

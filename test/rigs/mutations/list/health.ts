@@ -2,7 +2,7 @@ import type { Mutation } from '../mutation.js';
 
 const SOURCE = 'packages/decoraft/src/toolkit/host';
 const file = `${SOURCE}/health/node-health.ts`;
-const test = 'test/host/health/sick-nodes.slow.test.ts';
+const test = 'test/toolkit/host/health/sick-nodes.slow.test.ts';
 
 /** Nodes whose disks hang or are slow. */
 export const HEALTH: readonly Mutation[] = [

@@ -1,7 +1,7 @@
 import type { Mutation } from '../mutation.js';
 
 const SOURCE = 'packages/decoraft/src/features/repair';
-const test = 'test/state-machine/repair/linked-keys.test.ts';
+const test = 'test/features/repair/linked-keys.test.ts';
 
 /** Repairs of the keys that transactions have changed together. */
 export const LINKED_REPAIRS: readonly Mutation[] = [
@@ -66,7 +66,7 @@ export const LINKED_REPAIRS: readonly Mutation[] = [
   },
   {
     name: 'linked repairs: the command line sends each key alone',
-    test: 'test/state-machine/repair/group-repair.test.ts',
+    test: 'test/features/repair/group-repair.test.ts',
     file: 'packages/cli/src/history/repair/plan.ts',
     find: 'victim.linkedSet ?? victim',
     replace: 'victim',

@@ -4,7 +4,7 @@ import type { Mutation } from '../mutation.js';
 export const LOG: readonly Mutation[] = [
   {
     name: 'a leader commits entries of earlier terms by counting replicas',
-    test: 'packages/decoraft/test/raft/scripts.test.ts',
+    test: 'packages/decoraft/test/toolkit/raft/scripts.test.ts',
     point: 'C11',
     focus: 'disks',
     file: 'packages/decoraft/src/toolkit/raft/replication.ts',
@@ -13,7 +13,7 @@ export const LOG: readonly Mutation[] = [
   },
   {
     name: 'an append truncates without a conflict',
-    test: 'packages/decoraft/test/raft/log.test.ts',
+    test: 'packages/decoraft/test/toolkit/raft/log.test.ts',
     point: 'C12',
     focus: 'storms',
     file: 'packages/decoraft/src/toolkit/raft/log.ts',
@@ -22,7 +22,7 @@ export const LOG: readonly Mutation[] = [
   },
   {
     name: 'an append is accepted without checking the previous term',
-    test: 'packages/decoraft/test/raft/divergence.test.ts',
+    test: 'packages/decoraft/test/toolkit/raft/divergence.test.ts',
     point: 'C12',
     focus: 'elections',
     file: 'packages/decoraft/src/toolkit/raft/follower.ts',
@@ -31,7 +31,7 @@ export const LOG: readonly Mutation[] = [
   },
   {
     name: 'a heartbeat commits beyond the match index',
-    test: 'packages/decoraft/test/raft/replication.test.ts',
+    test: 'packages/decoraft/test/toolkit/raft/replication.test.ts',
     point: 'C13',
     focus: 'elections',
     file: 'packages/decoraft/src/toolkit/raft/heartbeat.ts',
@@ -40,7 +40,7 @@ export const LOG: readonly Mutation[] = [
   },
   {
     name: 'a follower commits before it has compared logs',
-    test: 'packages/decoraft/test/raft/scripts.test.ts',
+    test: 'packages/decoraft/test/toolkit/raft/scripts.test.ts',
     point: 'C13',
     focus: 'elections',
     file: 'packages/decoraft/src/toolkit/raft/follower.ts',
@@ -50,7 +50,7 @@ export const LOG: readonly Mutation[] = [
   },
   {
     name: 'the quorum size is one too small',
-    test: 'packages/decoraft/test/raft/quorum.test.ts',
+    test: 'packages/decoraft/test/toolkit/raft/quorum.test.ts',
     point: 'C14',
     focus: 'common',
     file: 'packages/decoraft/src/toolkit/raft/quorum.ts',
@@ -59,7 +59,7 @@ export const LOG: readonly Mutation[] = [
   },
   {
     name: 'two of four voters form a quorum',
-    test: 'packages/decoraft/test/raft/quorum.test.ts',
+    test: 'packages/decoraft/test/toolkit/raft/quorum.test.ts',
     point: 'C14',
     focus: 'members',
     file: 'packages/decoraft/src/toolkit/raft/quorum.ts',
@@ -68,7 +68,7 @@ export const LOG: readonly Mutation[] = [
   },
   {
     name: 'the commit index is computed from unsorted match indexes',
-    test: 'packages/decoraft/test/raft/quorum.test.ts',
+    test: 'packages/decoraft/test/toolkit/raft/quorum.test.ts',
     point: 'C14',
     focus: 'common',
     file: 'packages/decoraft/src/toolkit/raft/quorum.ts',
@@ -77,7 +77,7 @@ export const LOG: readonly Mutation[] = [
   },
   {
     name: 'an acknowledgement of replaced entries counts for the new ones',
-    test: 'packages/decoraft/test/raft/log.test.ts',
+    test: 'packages/decoraft/test/toolkit/raft/log.test.ts',
     point: 'C15',
     focus: 'hasty',
     file: 'packages/decoraft/src/toolkit/raft/log.ts',
@@ -95,7 +95,7 @@ export const LOG: readonly Mutation[] = [
   },
   {
     name: 'a leader counts itself before its own flush',
-    test: 'packages/decoraft/test/raft/scripts.test.ts',
+    test: 'packages/decoraft/test/toolkit/raft/scripts.test.ts',
     point: 'C17',
     focus: 'disks',
     file: 'packages/decoraft/src/toolkit/raft/replication.ts',
@@ -104,7 +104,7 @@ export const LOG: readonly Mutation[] = [
   },
   {
     name: 'a lost append is never resent',
-    test: 'packages/decoraft/test/raft/replication.test.ts',
+    test: 'packages/decoraft/test/toolkit/raft/replication.test.ts',
     point: 'C19',
     focus: 'storms',
     file: 'packages/decoraft/src/toolkit/raft/heartbeat.ts',
@@ -113,7 +113,7 @@ export const LOG: readonly Mutation[] = [
   },
   {
     name: 'the leader probes the same index again after a conflict',
-    test: 'packages/decoraft/test/raft/replication.test.ts',
+    test: 'packages/decoraft/test/toolkit/raft/replication.test.ts',
     point: 'C20',
     focus: 'elections',
     file: 'packages/decoraft/src/toolkit/raft/progress.ts',
@@ -122,7 +122,7 @@ export const LOG: readonly Mutation[] = [
   },
   {
     name: 'a rejected append counts as acknowledged',
-    test: 'packages/decoraft/test/raft/replication.test.ts',
+    test: 'packages/decoraft/test/toolkit/raft/replication.test.ts',
     point: 'C20',
     focus: 'elections',
     file: 'packages/decoraft/src/toolkit/raft/replication.ts',
@@ -131,7 +131,7 @@ export const LOG: readonly Mutation[] = [
   },
   {
     name: 'an entry above the message limit of a follower is sent in one piece',
-    test: 'test/state-machine/commands/message-limits.slow.test.ts',
+    test: 'test/toolkit/state-machine/commands/message-limits.slow.test.ts',
     point: 'C19',
     focus: 'limits',
     file: 'packages/decoraft/src/toolkit/host/peers/large-appends.ts',

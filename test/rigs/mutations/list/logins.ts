@@ -169,7 +169,7 @@ export const LOGINS: readonly Mutation[] = [
   },
   {
     name: 'login: the first users keep all sessions',
-    test: 'test/rpc/security/hostile-users.slow.test.ts',
+    test: 'test/toolkit/rpc/security/hostile-users.slow.test.ts',
     file: 'packages/decoraft/src/toolkit/host/duties/user-limits.ts',
     find: 'if (sessions.size <= maxOpen) return [];',
     replace: 'if (sessions.size <= Infinity) return [];',

@@ -3,8 +3,8 @@ import type { Mutation } from '../mutation.js';
 const SOURCES = 'packages/decoraft/src';
 const MEMBER = `${SOURCES}/features/membership/member.ts`;
 const REGISTRY = `${SOURCES}/features/membership/registry/member-registry.machine.ts`;
-const REGISTRY_TEST = 'packages/decoraft/test/membership/registry.test.ts';
-const SUCCESSION = 'test/membership/succession.slow.test.ts';
+const REGISTRY_TEST = 'packages/decoraft/test/features/membership/registry.test.ts';
+const SUCCESSION = 'test/features/membership/succession.slow.test.ts';
 
 /** The lease of a member outlasts the start of its successor, or a member, observer or ring ends in silence. */
 export const MEMBERS: readonly Mutation[] = [
@@ -26,7 +26,7 @@ export const MEMBERS: readonly Mutation[] = [
   },
   {
     name: 'members: the heartbeats of a replaced process delay its end',
-    test: 'packages/decoraft/test/membership/heartbeats.test.ts',
+    test: 'packages/decoraft/test/features/membership/heartbeats.test.ts',
     title: 'ignores heartbeats of the replaced',
     file: `${SOURCES}/features/membership/heartbeats/failure-detector.ts`,
     find: "incarnation }) === 'current';",
@@ -59,7 +59,7 @@ export const MEMBERS: readonly Mutation[] = [
   },
   {
     name: 'members: a removed member stays in the list',
-    test: 'packages/decoraft/test/membership/registry-model.test.ts',
+    test: 'packages/decoraft/test/features/membership/registry-model.test.ts',
     file: REGISTRY,
     find: 'isRemoved || hasGeneratedId(member)',
     replace: 'hasGeneratedId(member)',
@@ -123,14 +123,14 @@ export const MEMBERS: readonly Mutation[] = [
   },
   {
     name: 'members: a member accepts a lease from a restored cluster without joining again',
-    test: 'test/membership/restored-members.slow.test.ts',
+    test: 'test/features/membership/restored-members.slow.test.ts',
     file: MEMBER,
     find: ' && response.cluster === this.#clusterId',
     replace: '',
   },
   {
     name: 'members: SIGTERM closes a node before the members of its process',
-    test: 'test/membership/members.process.test.ts',
+    test: 'test/features/membership/members.process.test.ts',
     title: 'SIGTERM',
     file: `${SOURCES}/node/start-node.ts`,
     find: 'await Promise.all(processWorkers.sayFarewells());',
@@ -138,7 +138,7 @@ export const MEMBERS: readonly Mutation[] = [
   },
   {
     name: 'members: the leader reads an empty registry while an earlier release is active',
-    test: 'test/membership/earlier-release.slow.test.ts',
+    test: 'test/features/membership/earlier-release.slow.test.ts',
     file: `${SOURCES}/toolkit/server/group/raft-service.ts`,
     find: 'machineId(name))?.active.instance;',
     replace: 'machineId(name))?.newest.instance;',

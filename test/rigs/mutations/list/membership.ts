@@ -4,7 +4,7 @@ import type { Mutation } from '../mutation.js';
 export const MEMBERSHIP: readonly Mutation[] = [
   {
     name: 'a new leader accepts a configuration change before its first commit',
-    test: 'packages/decoraft/test/raft/membership.test.ts',
+    test: 'packages/decoraft/test/toolkit/raft/membership.test.ts',
     point: 'C21',
     focus: 'members',
     file: 'packages/decoraft/src/toolkit/raft/roles.ts',
@@ -13,7 +13,7 @@ export const MEMBERSHIP: readonly Mutation[] = [
   },
   {
     name: 'two configuration changes are pending at once',
-    test: 'packages/decoraft/test/raft/membership.test.ts',
+    test: 'packages/decoraft/test/toolkit/raft/membership.test.ts',
     point: 'C22',
     focus: 'members',
     file: 'packages/decoraft/src/toolkit/raft/configuration.ts',
@@ -22,7 +22,7 @@ export const MEMBERSHIP: readonly Mutation[] = [
   },
   {
     name: 'the leader never leaves the joint configuration',
-    test: 'packages/decoraft/test/raft/membership.test.ts',
+    test: 'packages/decoraft/test/toolkit/raft/membership.test.ts',
     point: 'C23',
     focus: 'members',
     file: 'packages/decoraft/src/toolkit/raft/configuration.ts',
@@ -31,7 +31,7 @@ export const MEMBERSHIP: readonly Mutation[] = [
   },
   {
     name: 'a joint election ignores the outgoing voters',
-    test: 'packages/decoraft/test/raft/quorum.test.ts',
+    test: 'packages/decoraft/test/toolkit/raft/quorum.test.ts',
     point: 'C23',
     focus: 'replacements',
     file: 'packages/decoraft/src/toolkit/raft/quorum.ts',
@@ -40,7 +40,7 @@ export const MEMBERSHIP: readonly Mutation[] = [
   },
   {
     name: 'a joint commit ignores the outgoing voters',
-    test: 'packages/decoraft/test/raft/quorum.test.ts',
+    test: 'packages/decoraft/test/toolkit/raft/quorum.test.ts',
     point: 'C23',
     focus: 'replacements',
     file: 'packages/decoraft/src/toolkit/raft/quorum.ts',
@@ -49,7 +49,7 @@ export const MEMBERSHIP: readonly Mutation[] = [
   },
   {
     name: 'a removed leader does not step down',
-    test: 'packages/decoraft/test/raft/membership.test.ts',
+    test: 'packages/decoraft/test/toolkit/raft/membership.test.ts',
     point: 'C24',
     focus: 'members',
     file: 'packages/decoraft/src/toolkit/raft/configuration.ts',
@@ -72,7 +72,7 @@ export const MEMBERSHIP: readonly Mutation[] = [
   },
   {
     name: 'an installed snapshot does not change the configuration',
-    test: 'packages/decoraft/test/raft/snapshots.test.ts',
+    test: 'packages/decoraft/test/toolkit/raft/snapshots.test.ts',
     point: 'C25',
     focus: 'members',
     file: 'packages/decoraft/src/toolkit/raft/follower.ts',
@@ -89,7 +89,7 @@ export const MEMBERSHIP: readonly Mutation[] = [
   },
   {
     name: 'addresses are left out of the snapshot',
-    test: 'test/membership/membership.test.ts',
+    test: 'test/features/membership/membership.test.ts',
     point: 'C25',
     focus: 'members',
     file: 'packages/decoraft/src/toolkit/host/common/group-state.ts',
@@ -98,7 +98,7 @@ export const MEMBERSHIP: readonly Mutation[] = [
   },
   {
     name: 'a node that lost its disk is readmitted',
-    test: 'packages/decoraft/test/host/bootstrap.decision.test.ts',
+    test: 'packages/decoraft/test/toolkit/host/bootstrap.decision.test.ts',
     point: 'C45',
     focus: 'members',
     file: 'packages/decoraft/src/toolkit/host/members/bootstrap.ts',
@@ -107,7 +107,7 @@ export const MEMBERSHIP: readonly Mutation[] = [
   },
   {
     name: 'the leader leaves the joint configuration during a transfer',
-    test: 'packages/decoraft/test/raft/leadership-transfer.test.ts',
+    test: 'packages/decoraft/test/toolkit/raft/leadership-transfer.test.ts',
     point: 'C23',
     focus: 'maintenance',
     file: 'packages/decoraft/src/toolkit/raft/configuration.ts',
@@ -116,7 +116,7 @@ export const MEMBERSHIP: readonly Mutation[] = [
   },
   {
     name: 'the commit index of a membership change is not stored',
-    test: 'test/membership/membership.test.ts',
+    test: 'test/features/membership/membership.test.ts',
     title: 'members that restart after another has left',
     point: 'C22',
     focus: 'maintenance',
@@ -131,7 +131,7 @@ export const MEMBERSHIP: readonly Mutation[] = [
   },
   {
     name: 'a follower cannot reply to a leader that joined while it was down',
-    test: 'test/membership/membership.test.ts',
+    test: 'test/features/membership/membership.test.ts',
     title: 'from a leader that it does not know',
     file: 'packages/decoraft/src/toolkit/host/common/members.ts',
     find: 'this.#hints.record(id, address);',
@@ -139,7 +139,7 @@ export const MEMBERSHIP: readonly Mutation[] = [
   },
   {
     name: 'a node with an empty disk takes part unless a reachable node refuses it',
-    test: 'test/membership/membership.test.ts',
+    test: 'test/features/membership/membership.test.ts',
     title: 'does not participate if it lost a disk that only absent nodes know',
     point: 'C45',
     file: 'packages/decoraft/src/toolkit/host/members/bootstrap.ts',
@@ -149,21 +149,21 @@ export const MEMBERSHIP: readonly Mutation[] = [
   {
     name: 'a new cluster has the ID of the earlier one',
     focus: 'refoundings',
-    test: 'test/membership/refounding.test.ts',
+    test: 'test/features/membership/refounding.test.ts',
     file: 'packages/decoraft/src/toolkit/host/members/bootstrap.ts',
     find: 'hashList(disks.map(String).toSorted())',
     replace: 'hashList([String(disks.length)])',
   },
   {
     name: 'a cluster serves the session of an earlier one',
-    test: 'test/membership/refounding.test.ts',
+    test: 'test/features/membership/refounding.test.ts',
     file: 'packages/decoraft/src/toolkit/host/common/access.ts',
     find: 'Number(opener) === cluster',
     replace: 'cluster !== 0',
   },
   {
     name: 'a founder agrees to a second ID',
-    test: 'test/membership/refounding.test.ts',
+    test: 'test/features/membership/refounding.test.ts',
     file: 'packages/decoraft/src/toolkit/server/group/cluster-bootstrap.ts',
     find: '    this.#proposed = cluster;\n',
     replace: '',

@@ -2,10 +2,10 @@ import type { Mutation } from '../mutation.js';
 
 const REPLICA = 'packages/decoraft/src/toolkit/state-machine/replica';
 const TRANSACTION = 'packages/decoraft/src/toolkit/state-machine/transaction';
-const CLOCK = 'test/state-machine/nested/live-clock.slow.test.ts';
-const PARTS = 'test/state-machine/nested/remembered-parts.test.ts';
-const RANDOM = 'test/state-machine/nested/live.random.slow.test.ts';
-const SHARING = 'test/state-machine/nested/shared-work.test.ts';
+const CLOCK = 'test/toolkit/state-machine/nested/live-clock.slow.test.ts';
+const PARTS = 'test/toolkit/state-machine/nested/remembered-parts.test.ts';
+const RANDOM = 'test/toolkit/state-machine/nested/live.random.slow.test.ts';
+const SHARING = 'test/toolkit/state-machine/nested/shared-work.test.ts';
 
 /** The remembered results of live queries: access, changes, the clock, limits and memory. */
 export const MEMOS: readonly Mutation[] = [
@@ -284,7 +284,7 @@ export const MEMOS: readonly Mutation[] = [
   },
   {
     name: 'a memo of a slow query is outdated before its other viewers have a turn',
-    test: 'test/host/overload/users.slow.test.ts',
+    test: 'test/toolkit/host/overload/users.slow.test.ts',
     file: 'packages/decoraft/src/toolkit/host/services/live-stream.ts',
     find: 'clock.monotonicMs() + durationMs',
     replace: 'clock.monotonicMs() - durationMs',

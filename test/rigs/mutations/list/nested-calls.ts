@@ -1,11 +1,11 @@
 import type { Mutation } from '../mutation.js';
 
 const MACHINE = 'packages/decoraft/src/toolkit/state-machine';
-const BUILDS = 'test/state-machine/nested/builds.test.ts';
-const CALLS = 'test/state-machine/nested/calls.test.ts';
-const LIVE = 'test/state-machine/nested/live.test.ts';
-const PROGRAMS = 'test/state-machine/nested/programs.slow.test.ts';
-const RELEASES = 'test/state-machine/nested/releases.test.ts';
+const BUILDS = 'test/toolkit/state-machine/nested/builds.test.ts';
+const CALLS = 'test/toolkit/state-machine/nested/calls.test.ts';
+const LIVE = 'test/toolkit/state-machine/nested/live.test.ts';
+const PROGRAMS = 'test/toolkit/state-machine/nested/programs.slow.test.ts';
+const RELEASES = 'test/toolkit/state-machine/nested/releases.test.ts';
 
 export const NESTED_CALLS: readonly Mutation[] = [
   {
@@ -38,7 +38,7 @@ export const NESTED_CALLS: readonly Mutation[] = [
   },
   {
     name: 'nested calls: the roles of a receiver are not checked',
-    test: 'test/state-machine/access/verdicts.slow.test.ts',
+    test: 'test/toolkit/state-machine/access/verdicts.slow.test.ts',
     file: `${MACHINE}/features/access/verdict.ts`,
     find: "if (roleRefusal || !isUser || access === 'everybody') return roleRefusal;",
     replace: "if (!isUser || access === 'everybody') return undefined;",
@@ -80,7 +80,7 @@ export const NESTED_CALLS: readonly Mutation[] = [
   },
   {
     name: 'nested calls: a timer fails while its receiver is not ready',
-    test: 'test/state-machine/upgrades/application.test.ts',
+    test: 'test/toolkit/state-machine/upgrades/application.test.ts',
     file: `${MACHINE}/transaction/nested-calls.ts`,
     find: 'obstacles.transientError ??= DecoraftError.from(reason);',
     replace: 'void 0;',
@@ -94,7 +94,7 @@ export const NESTED_CALLS: readonly Mutation[] = [
   },
   {
     name: 'nested calls: only the first entity is checked for unique keys',
-    test: 'test/state-machine/indexes/constraints.test.ts',
+    test: 'test/toolkit/state-machine/indexes/constraints.test.ts',
     file: `${MACHINE}/transaction/records.ts`,
     find: 'record.entries, entries);',
     replace:
@@ -126,6 +126,6 @@ export const NESTED_CALLS: readonly Mutation[] = [
     file: `${MACHINE}/transaction/command.ts`,
     find: 'context.endMethod(position.time);',
     replace: '',
-    test: 'test/state-machine/nested/contexts.test.ts',
+    test: 'test/toolkit/state-machine/nested/contexts.test.ts',
   },
 ];

@@ -1,8 +1,8 @@
 import type { Mutation } from '../mutation.js';
 
 const SOURCE = 'packages/decoraft/src';
-const RULES = 'test/state-machine/partitions/rules.test.ts';
-const SPLIT = 'test/state-machine/partitions/split.slow.test.ts';
+const RULES = 'test/toolkit/state-machine/partitions/rules.test.ts';
+const SPLIT = 'test/toolkit/state-machine/partitions/split.slow.test.ts';
 
 export const PARTITIONS: readonly Mutation[] = [
   {

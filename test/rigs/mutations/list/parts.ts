@@ -3,7 +3,7 @@ import type { Mutation } from '../mutation.js';
 const SOURCES = 'packages/decoraft/src';
 const OPTIONS = `${SOURCES}/toolkit/rpc/server/options.ts`;
 const RAFT_SERVICE = `${SOURCES}/toolkit/server/group/raft-service.ts`;
-const test = 'test/server/node/parts.test.ts';
+const test = 'test/node/parts.test.ts';
 
 /** A node that is assembled by hand lacks a protection of `startNode`. */
 export const PARTS: readonly Mutation[] = [
@@ -72,14 +72,14 @@ export const PARTS: readonly Mutation[] = [
   },
   {
     name: 'parts: a group does not note its compiled code',
-    test: 'test/server/node/parts.process.test.ts',
+    test: 'test/node/parts.process.test.ts',
     file: RAFT_SERVICE,
     find: '    noteCode?.();\n',
     replace: '    void noteCode;\n',
   },
   {
     name: 'parts: the process survives a fatal error that no code handles',
-    test: 'test/server/node/parts.process.test.ts',
+    test: 'test/node/parts.process.test.ts',
     file: `${SOURCES}/toolkit/server/group/group-lifecycle.ts`,
     find: "listenerCount('failed') === 0",
     replace: "listenerCount('failed') < 0",

@@ -12,7 +12,7 @@ export const PLACEMENT: readonly Mutation[] = [
   },
   {
     name: 'a voter loses its vote before its successor has caught up',
-    test: 'packages/decoraft/test/placement/member-change.test.ts',
+    test: 'packages/decoraft/test/features/placement/member-change.test.ts',
     point: 'C26',
     focus: 'moves',
     file: 'packages/decoraft/src/features/placement/member-change.ts',
@@ -31,7 +31,7 @@ export const PLACEMENT: readonly Mutation[] = [
   },
   {
     name: 'the planner never replaces a dead node',
-    test: 'packages/decoraft/test/placement/planner.test.ts',
+    test: 'packages/decoraft/test/features/placement/planner.test.ts',
     point: 'C26',
     focus: 'moves',
     file: 'packages/decoraft/src/features/placement/planner.ts',
@@ -40,7 +40,7 @@ export const PLACEMENT: readonly Mutation[] = [
   },
   {
     name: 'a restarted node only resumes the replicas that the table lists',
-    test: 'test/server/group/placement.test.ts',
+    test: 'test/features/placement/placement.test.ts',
     title: 'are deleted after a restart, if the node stopped between their departure and their deletion',
     point: 'C27',
     file: 'packages/decoraft/src/features/placement/node/replicas.ts',
@@ -49,7 +49,7 @@ export const PLACEMENT: readonly Mutation[] = [
   },
   {
     name: 'a relay never chooses another member',
-    test: 'test/server/group/placement.test.ts',
+    test: 'test/features/placement/placement.test.ts',
     title: 'are relayed to another member',
     point: 'C26',
     file: 'packages/decoraft/src/toolkit/host/services/group-relay.ts',

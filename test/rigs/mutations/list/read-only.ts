@@ -2,8 +2,8 @@ import type { Mutation } from '../mutation.js';
 
 const RUN = 'packages/decoraft/src/toolkit/state-machine/fields/read-only/read-only-run.ts';
 const VIEWS = 'packages/decoraft/src/toolkit/state-machine/fields/read-only/views.ts';
-const READS = 'test/state-machine/read-only/reads.test.ts';
-const WRITES = 'test/state-machine/read-only/writes.slow.test.ts';
+const READS = 'test/toolkit/state-machine/read-only/reads.test.ts';
+const WRITES = 'test/toolkit/state-machine/read-only/writes.slow.test.ts';
 
 export const READ_ONLY: readonly Mutation[] = [
   {
@@ -36,7 +36,7 @@ export const READ_ONLY: readonly Mutation[] = [
   },
   {
     name: 'read-only: a page shares its keys with the cache',
-    test: 'test/state-machine/read-only/release.slow.test.ts',
+    test: 'test/toolkit/state-machine/read-only/release.slow.test.ts',
     file: 'packages/decoraft/src/toolkit/protocol/indexes.ts',
     find: 'copyKey(key)',
     replace: 'key',

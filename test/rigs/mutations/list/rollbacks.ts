@@ -1,8 +1,8 @@
 import type { Mutation } from '../mutation.js';
 
 const SOURCE = 'packages/decoraft/src/toolkit/state-machine';
-const test = 'test/state-machine/upgrades/rollback.slow.test.ts';
-const APPLICATION = 'test/state-machine/upgrades/application.test.ts';
+const test = 'test/toolkit/state-machine/upgrades/rollback.slow.test.ts';
+const APPLICATION = 'test/toolkit/state-machine/upgrades/application.test.ts';
 
 /** Switches back to an earlier release. */
 export const ROLLBACKS: readonly Mutation[] = [
@@ -15,7 +15,7 @@ export const ROLLBACKS: readonly Mutation[] = [
   },
   {
     name: 'a new part keeps a migration that its root has cancelled',
-    test: 'test/state-machine/indexes/parts.test.ts',
+    test: 'test/toolkit/state-machine/indexes/parts.test.ts',
     file: `${SOURCE}/replica/upgrades.ts`,
     find: 'isReady ? current : allowed',
     replace: 'isReady ? current : current',
@@ -30,7 +30,7 @@ export const ROLLBACKS: readonly Mutation[] = [
   },
   {
     name: 'a new part keeps an index whose build has failed in its root',
-    test: 'test/state-machine/indexes/parts.test.ts',
+    test: 'test/toolkit/state-machine/indexes/parts.test.ts',
     file: 'packages/decoraft/src/features/split/feature.ts',
     find: ' || own.release > other.release',
     replace: '',
@@ -84,7 +84,7 @@ export const ROLLBACKS: readonly Mutation[] = [
     file: 'packages/decoraft/src/features/repair/candidate.ts',
     find: 'args && !isStrayRetry',
     replace: 'args',
-    test: 'test/state-machine/repair/candidate.test.ts',
+    test: 'test/features/repair/candidate.test.ts',
     title: 'does not make the candidate run it twice',
   },
   {
@@ -92,7 +92,7 @@ export const ROLLBACKS: readonly Mutation[] = [
     file: 'packages/decoraft/src/features/repair/repair.service.ts',
     find: 'if (refusal) return refusal;',
     replace: '',
-    test: 'test/state-machine/repair/command-line.slow.test.ts',
+    test: 'test/features/repair/command-line.slow.test.ts',
     title: 'lists the victims',
   },
   {
@@ -100,7 +100,7 @@ export const ROLLBACKS: readonly Mutation[] = [
     file: 'packages/cli/src/history/repair/group-repair.ts',
     find: 'if (doubtIndex === undefined) return undefined;',
     replace: 'if (doubtIndex !== -1) return undefined;',
-    test: 'test/state-machine/repair/command-line.slow.test.ts',
+    test: 'test/features/repair/command-line.slow.test.ts',
     title: 'lists the victims',
   },
 ];

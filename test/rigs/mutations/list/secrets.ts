@@ -8,13 +8,13 @@ export const SECRETS: readonly Mutation[] = [
     file: `${SOURCE}/toolkit/host/services/masked-replies.ts`,
     find: 'isSecret(leaf) ? SECRET_MASK :',
     replace: 'isSecret(leaf) && !SECRET_MASK ? leaf :',
-    test: 'test/state-machine/secrets/marker.slow.test.ts',
+    test: 'test/toolkit/state-machine/secrets/marker.slow.test.ts',
   },
   {
     name: 'secrets: the error of a command quotes a revealed text',
     file: `${SOURCE}/toolkit/base/sandbox.ts`,
     find: 'throw revealed.maskError(thrown);',
     replace: 'throw thrown;',
-    test: 'test/state-machine/secrets/secret.test.ts',
+    test: 'test/toolkit/state-machine/secrets/secret.test.ts',
   },
 ];

@@ -4,7 +4,7 @@ import type { Mutation } from '../mutation.js';
 export const SERVICES: readonly Mutation[] = [
   {
     name: 'services: a subscription outlives its stream',
-    test: 'test/service/cancelled-streams.test.ts',
+    test: 'test/toolkit/service/cancelled-streams.test.ts',
     title: 'a returned subscription',
     file: 'packages/decoraft/src/toolkit/client/connection/stream-signal.ts',
     find: 'scope && !options.signal ?',
@@ -12,7 +12,7 @@ export const SERVICES: readonly Mutation[] = [
   },
   {
     name: 'services: a subscription with its own signal ends with a stream',
-    test: 'test/service/cancelled-streams.test.ts',
+    test: 'test/toolkit/service/cancelled-streams.test.ts',
     title: 'subscriptions with their own signal',
     file: 'packages/decoraft/src/toolkit/client/connection/stream-signal.ts',
     find: 'scope && !options.signal ?',
@@ -20,7 +20,7 @@ export const SERVICES: readonly Mutation[] = [
   },
   {
     name: 'services: a callback with its own signal stays part of a stream',
-    test: 'test/service/cancelled-streams.test.ts',
+    test: 'test/toolkit/service/cancelled-streams.test.ts',
     title: 'subscriptions with their own signal',
     file: 'packages/decoraft/src/toolkit/client/connection/stream-signal.ts',
     find: 'signal ? undefined : findStreamScope()',
@@ -28,7 +28,7 @@ export const SERVICES: readonly Mutation[] = [
   },
   {
     name: 'services: a subscriber of a live query outlives its stream',
-    test: 'test/service/cancelled-streams.test.ts',
+    test: 'test/toolkit/service/cancelled-streams.test.ts',
     title: 'a subscriber of a live query',
     file: 'packages/decoraft/src/toolkit/client/reads/live-query.ts',
     find: 'onAbort(owner?.signal, unsubscribe)',
@@ -36,7 +36,7 @@ export const SERVICES: readonly Mutation[] = [
   },
   {
     name: 'services: a loop over a live query outlives its stream',
-    test: 'test/service/cancelled-streams.test.ts',
+    test: 'test/toolkit/service/cancelled-streams.test.ts',
     title: 'only its own loop',
     file: 'packages/decoraft/src/toolkit/client/reads/live-query.ts',
     find: 'ownerEnded?.reason ?? snapshot.error',
@@ -44,7 +44,7 @@ export const SERVICES: readonly Mutation[] = [
   },
   {
     name: 'services: a stream that completes keeps its subscriptions',
-    test: 'test/service/cancelled-streams.test.ts',
+    test: 'test/toolkit/service/cancelled-streams.test.ts',
     title: 'when it completes',
     file: 'packages/decoraft/src/toolkit/rpc/server/dispatcher.ts',
     find: '    open.scope?.end();\n',
@@ -52,7 +52,7 @@ export const SERVICES: readonly Mutation[] = [
   },
   {
     name: 'services: a cancelled stream keeps its subscriptions',
-    test: 'test/service/cancelled-streams.test.ts',
+    test: 'test/toolkit/service/cancelled-streams.test.ts',
     title: 'a loop over events',
     file: 'packages/decoraft/src/toolkit/rpc/server/dispatcher.ts',
     find: '    open?.scope?.end();\n',
@@ -60,7 +60,7 @@ export const SERVICES: readonly Mutation[] = [
   },
   {
     name: 'services: a listener of a connection is part of a stream',
-    test: 'test/service/cancelled-streams.test.ts',
+    test: 'test/toolkit/service/cancelled-streams.test.ts',
     title: 'a connection that it has opened',
     file: 'packages/decoraft/src/toolkit/base/events.ts',
     find: 'runOutsideStream(emit);',
@@ -68,7 +68,7 @@ export const SERVICES: readonly Mutation[] = [
   },
   {
     name: 'services: a worker is part of a stream',
-    test: 'test/service/cancelled-streams.test.ts',
+    test: 'test/toolkit/service/cancelled-streams.test.ts',
     title: 'a connection that it has opened',
     file: 'packages/decoraft/src/toolkit/base/workers.ts',
     find: 'runOutsideStream(() => work(worker))',
@@ -76,7 +76,7 @@ export const SERVICES: readonly Mutation[] = [
   },
   {
     name: 'services: the locks of a connection end with a stream',
-    test: 'test/service/cancelled-streams.test.ts',
+    test: 'test/toolkit/service/cancelled-streams.test.ts',
     title: 'the locks of other callers',
     file: 'packages/collections/src/support/waiting.ts',
     find: '{ signal: OUTLIVE_STREAM }',
@@ -84,7 +84,7 @@ export const SERVICES: readonly Mutation[] = [
   },
   {
     name: 'services: a cancelled stream counts while it waits',
-    test: 'test/service/cancelled-streams.test.ts',
+    test: 'test/toolkit/service/cancelled-streams.test.ts',
     title: 'does not count while it waits',
     file: 'packages/decoraft/src/toolkit/base/stream-scope.ts',
     find: 'this.#onIdle(this.#waitCount > 0)',
@@ -92,7 +92,7 @@ export const SERVICES: readonly Mutation[] = [
   },
   {
     name: 'services: a cancelled stream does not count while it works',
-    test: 'test/service/cancelled-streams.test.ts',
+    test: 'test/toolkit/service/cancelled-streams.test.ts',
     title: 'counts while it works',
     file: 'packages/decoraft/src/toolkit/base/stream-scope.ts',
     find: 'this.#onIdle(this.#waitCount > 0)',
@@ -100,7 +100,7 @@ export const SERVICES: readonly Mutation[] = [
   },
   {
     name: 'services: a finally block does not count',
-    test: 'test/service/cancelled-streams.test.ts',
+    test: 'test/toolkit/service/cancelled-streams.test.ts',
     title: 'in a finally block',
     file: 'packages/decoraft/src/toolkit/rpc/server/dispatcher.ts',
     find: '    if (open.stream?.closing) await open.stream.closing;\n',
@@ -108,7 +108,7 @@ export const SERVICES: readonly Mutation[] = [
   },
   {
     name: 'services: an iterator without return does not count',
-    test: 'test/service/cancelled-streams.test.ts',
+    test: 'test/toolkit/service/cancelled-streams.test.ts',
     title: 'cannot be closed',
     file: 'packages/decoraft/src/toolkit/service/methods.ts',
     find: 'iterator.return() : pending',
@@ -116,7 +116,7 @@ export const SERVICES: readonly Mutation[] = [
   },
   {
     name: 'services: a closed iterator still counts',
-    test: 'test/service/cancelled-streams.test.ts',
+    test: 'test/toolkit/service/cancelled-streams.test.ts',
     title: 'an iterator that it has closed',
     file: 'packages/decoraft/src/toolkit/rpc/streams.ts',
     find: '.then(this.#onClosed)',
@@ -124,7 +124,7 @@ export const SERVICES: readonly Mutation[] = [
   },
   {
     name: 'services: a method that has run says "try later"',
-    test: 'test/service/repeats.test.ts',
+    test: 'test/toolkit/service/repeats.test.ts',
     title: 'is overloaded',
     file: 'packages/decoraft/src/toolkit/client/service-calls.ts',
     find: 'error.mayHaveHappened && !isBuiltInService(target)',
@@ -132,7 +132,7 @@ export const SERVICES: readonly Mutation[] = [
   },
   {
     name: 'services: an interceptor refuses a method that has run',
-    test: 'test/service/repeats.test.ts',
+    test: 'test/toolkit/service/repeats.test.ts',
     title: 'Indeterminate after the method',
     file: 'packages/decoraft/src/toolkit/rpc/server/service-registry.ts',
     find: "if (phase) phases.set(request.context, 'started');",
@@ -140,7 +140,7 @@ export const SERVICES: readonly Mutation[] = [
   },
   {
     name: 'services: an interceptor with another context hides a method',
-    test: 'test/service/repeats.test.ts',
+    test: 'test/toolkit/service/repeats.test.ts',
     title: 'Indeterminate after the method',
     file: 'packages/decoraft/src/toolkit/rpc/server/service-registry.ts',
     find: 'else isTraceable = false;',
@@ -148,7 +148,7 @@ export const SERVICES: readonly Mutation[] = [
   },
   {
     name: 'services: a method starts after its refusal',
-    test: 'test/service/repeats.test.ts',
+    test: 'test/toolkit/service/repeats.test.ts',
     title: 'keeps a method from starting',
     file: 'packages/decoraft/src/toolkit/rpc/server/service-registry.ts',
     find: "      phases.set(request.context, 'refused');\n",
@@ -156,7 +156,7 @@ export const SERVICES: readonly Mutation[] = [
   },
   {
     name: 'services: a stream over HTTP says "try later" after its start',
-    test: 'test/service/repeats.test.ts',
+    test: 'test/toolkit/service/repeats.test.ts',
     title: 'its node stops during a stream',
     file: 'packages/decoraft/src/features/http/streams.ts',
     find: 'formatProblem(toStartedError(error, options))',
@@ -164,7 +164,7 @@ export const SERVICES: readonly Mutation[] = [
   },
   {
     name: 'services: the refusal of an inner call repeats the outer one',
-    test: 'test/service/routing.test.ts',
+    test: 'test/toolkit/service/routing.test.ts',
     title: 'does not move on',
     file: 'packages/decoraft/src/toolkit/client/service-calls.ts',
     find: '  if (error.mayHaveHappened) throw reason;\n',
@@ -172,7 +172,7 @@ export const SERVICES: readonly Mutation[] = [
   },
   {
     name: 'services: a silent host receives no ping',
-    test: 'test/service/routing.test.ts',
+    test: 'test/toolkit/service/routing.test.ts',
     title: 'avoid a silent host',
     file: 'packages/decoraft/src/toolkit/rpc/client-channel.ts',
     find: 'if (this.#expectsResponse) this.#ping();',
@@ -180,7 +180,7 @@ export const SERVICES: readonly Mutation[] = [
   },
   {
     name: 'services: a silent host receives new calls',
-    test: 'test/service/routing.test.ts',
+    test: 'test/toolkit/service/routing.test.ts',
     title: 'avoid a silent host',
     file: 'packages/decoraft/src/toolkit/client/connection/nodes.ts',
     find: '!route || route.channel.isUnresponsive ||',
@@ -188,7 +188,7 @@ export const SERVICES: readonly Mutation[] = [
   },
   {
     name: 'services: a host is avoided although it responds',
-    test: 'test/service/routing.test.ts',
+    test: 'test/toolkit/service/routing.test.ts',
     title: 'a slow method',
     file: 'packages/decoraft/src/toolkit/rpc/client-channel.ts',
     find: '    this.#pingedMs = undefined;\n',
@@ -196,7 +196,7 @@ export const SERVICES: readonly Mutation[] = [
   },
   {
     name: 'services: a client with one address calls one node',
-    test: 'test/service/routing.test.ts',
+    test: 'test/toolkit/service/routing.test.ts',
     title: 'spreads its calls',
     file: 'packages/decoraft/src/toolkit/client/cluster.ts',
     find: '      this.#keepsStandbys = true;\n',
@@ -204,7 +204,7 @@ export const SERVICES: readonly Mutation[] = [
   },
   {
     name: 'services: a live list outlives its stream',
-    test: 'test/service/cancelled-streams.test.ts',
+    test: 'test/toolkit/service/cancelled-streams.test.ts',
     title: 'a live list',
     file: 'packages/decoraft/src/toolkit/client/reads/live-list.ts',
     find: 'this.#getQuery(this.#request).findOwner()',
@@ -212,7 +212,7 @@ export const SERVICES: readonly Mutation[] = [
   },
   {
     name: 'services: a bug tells an end user to try again',
-    test: 'test/service/repeats.test.ts',
+    test: 'test/toolkit/service/repeats.test.ts',
     title: 'a bug in a method',
     file: 'packages/decoraft/src/toolkit/base/errors.ts',
     find: "code === 'Internal' && this.mayHaveHappened",

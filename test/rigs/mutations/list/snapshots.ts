@@ -4,7 +4,7 @@ import type { Mutation } from '../mutation.js';
 export const SNAPSHOTS: readonly Mutation[] = [
   {
     name: 'installing a snapshot keeps conflicting entries',
-    test: 'packages/decoraft/test/storage/contract.slow.test.ts',
+    test: 'packages/decoraft/test/toolkit/storage/contract.slow.test.ts',
     point: 'C29',
     focus: 'snapshots',
     file: 'packages/decoraft/src/toolkit/storage/log/log-change.ts',
@@ -13,7 +13,7 @@ export const SNAPSHOTS: readonly Mutation[] = [
   },
   {
     name: 'the index of a snapshot is one too high',
-    test: 'test/membership/membership.test.ts',
+    test: 'test/features/membership/membership.test.ts',
     point: 'C28',
     focus: 'snapshots',
     file: 'packages/decoraft/src/toolkit/host/common/group-state.ts',
@@ -22,7 +22,7 @@ export const SNAPSHOTS: readonly Mutation[] = [
   },
   {
     name: 'a received snapshot is not installed in the machines',
-    test: 'test/membership/membership.test.ts',
+    test: 'test/features/membership/membership.test.ts',
     point: 'C30',
     focus: 'snapshots',
     file: 'packages/decoraft/src/toolkit/host/node/apply-loop.ts',
@@ -31,7 +31,7 @@ export const SNAPSHOTS: readonly Mutation[] = [
   },
   {
     name: 'an older snapshot is installed',
-    test: 'packages/decoraft/test/raft/snapshots.test.ts',
+    test: 'packages/decoraft/test/toolkit/raft/snapshots.test.ts',
     point: 'C31',
     focus: 'hasty',
     file: 'packages/decoraft/src/toolkit/raft/follower.ts',
@@ -42,7 +42,7 @@ export const SNAPSHOTS: readonly Mutation[] = [
   },
   {
     name: 'sessions are left out of the snapshot',
-    test: 'packages/decoraft/test/state-machine/replica-snapshot.slow.test.ts',
+    test: 'packages/decoraft/test/toolkit/state-machine/replica-snapshot.slow.test.ts',
     point: 'C32',
     focus: 'snapshots',
     file: 'packages/decoraft/src/toolkit/state-machine/replica/replica-core.ts',
@@ -51,7 +51,7 @@ export const SNAPSHOTS: readonly Mutation[] = [
   },
   {
     name: 'cached replies are left out of the snapshot',
-    test: 'packages/decoraft/test/state-machine/replica-snapshot.slow.test.ts',
+    test: 'packages/decoraft/test/toolkit/state-machine/replica-snapshot.slow.test.ts',
     point: 'C32',
     focus: 'snapshots',
     file: 'packages/decoraft/src/toolkit/state-machine/replica/replica-core.ts',
@@ -60,7 +60,7 @@ export const SNAPSHOTS: readonly Mutation[] = [
   },
   {
     name: 'subscriptions are not restored',
-    test: 'packages/decoraft/test/state-machine/replica-snapshot.slow.test.ts',
+    test: 'packages/decoraft/test/toolkit/state-machine/replica-snapshot.slow.test.ts',
     point: 'C32',
     focus: 'snapshots',
     file: 'packages/decoraft/src/toolkit/state-machine/replica/replica-core.ts',
@@ -69,7 +69,7 @@ export const SNAPSHOTS: readonly Mutation[] = [
   },
   {
     name: 'log time is not restored',
-    test: 'packages/decoraft/test/state-machine/replica-snapshot.slow.test.ts',
+    test: 'packages/decoraft/test/toolkit/state-machine/replica-snapshot.slow.test.ts',
     point: 'C32',
     focus: 'snapshots',
     file: 'packages/decoraft/src/toolkit/state-machine/replica/replica-core.ts',
@@ -78,7 +78,7 @@ export const SNAPSHOTS: readonly Mutation[] = [
   },
   {
     name: 'machines are not restored',
-    test: 'packages/decoraft/test/state-machine/replica-snapshot.slow.test.ts',
+    test: 'packages/decoraft/test/toolkit/state-machine/replica-snapshot.slow.test.ts',
     point: 'C32',
     focus: 'snapshots',
     file: 'packages/decoraft/src/toolkit/state-machine/replica/replica-core.ts',
@@ -87,35 +87,35 @@ export const SNAPSHOTS: readonly Mutation[] = [
   },
   {
     name: 'a repair forgets the vote',
-    test: 'test/storage/repair.slow.test.ts',
+    test: 'test/toolkit/storage/repair.slow.test.ts',
     file: 'packages/decoraft/src/toolkit/host/snapshots/snapshot-copier.ts',
     find: '{ term, vote, commit }',
     replace: '{ term, vote: vote && NO_NODE, commit }',
   },
   {
     name: 'a repair accepts a snapshot from before the log',
-    test: 'test/storage/repair.slow.test.ts',
+    test: 'test/toolkit/storage/repair.slow.test.ts',
     file: 'packages/decoraft/src/toolkit/host/snapshots/snapshot-copier.ts',
     find: 'index > commit ||',
     replace: 'index > 0 ||',
   },
   {
     name: 'the log is compacted before the receiver of a snapshot has caught up',
-    test: 'packages/decoraft/test/host/snapshot-transfer.test.ts',
+    test: 'packages/decoraft/test/toolkit/host/snapshot-transfer.test.ts',
     file: 'packages/decoraft/src/toolkit/host/snapshots/snapshot-transfer.ts',
     find: 'if (hasEnded)',
     replace: 'if (hasEnded || match > 0)',
   },
   {
     name: 'a cancelled download continues to write',
-    test: 'packages/decoraft/test/host/snapshot-transfer.test.ts',
+    test: 'packages/decoraft/test/toolkit/host/snapshot-transfer.test.ts',
     file: 'packages/decoraft/src/toolkit/host/snapshots/snapshot-download.ts',
     find: 'signal.throwIfAborted();\n      await incoming.write',
     replace: 'await incoming.write',
   },
   {
     name: 'pending events are left out of the snapshot',
-    test: 'packages/decoraft/test/state-machine/replica-snapshot.slow.test.ts',
+    test: 'packages/decoraft/test/toolkit/state-machine/replica-snapshot.slow.test.ts',
     point: 'C32',
     focus: 'events',
     file: 'packages/decoraft/src/toolkit/state-machine/replica/events/subscriptions.ts',
@@ -125,7 +125,7 @@ export const SNAPSHOTS: readonly Mutation[] = [
   },
   {
     name: 'the reports of a comparison make the next snapshot due',
-    test: 'test/state-machine/commands/divergence.test.ts',
+    test: 'test/toolkit/state-machine/commands/divergence.test.ts',
     file: 'packages/decoraft/src/toolkit/host/snapshots/replay-cost.ts',
     find: ' - checker.countReportsAfter(index)',
     replace: '',

@@ -6,14 +6,14 @@ const SPLIT = 'packages/decoraft/src/features/split';
 export const SPLITS: readonly Mutation[] = [
   {
     name: 'a restore finds no placement table while an earlier release of Decoraft is active',
-    test: 'test/state-machine/split/find-table.test.ts',
+    test: 'test/features/placement/find-table.test.ts',
     file: 'packages/decoraft/src/features/placement/find-table.ts',
     find: '?.active.instance as',
     replace: '?.newest.instance as',
   },
   {
     name: 'an entity that changes during the copy is not sent again',
-    test: 'test/state-machine/split/split.test.ts',
+    test: 'test/features/split/split.test.ts',
     point: 'C39',
     focus: 'splits',
     file: 'packages/decoraft/src/toolkit/state-machine/store/entities/entity-store.ts',
@@ -22,7 +22,7 @@ export const SPLITS: readonly Mutation[] = [
   },
   {
     name: 'the parent serves a key that has moved',
-    test: 'test/state-machine/split/attacks.test.ts',
+    test: 'test/features/split/attacks.test.ts',
     point: 'C39',
     focus: 'splits',
     file: `${SPLIT}/split-group.ts`,
@@ -31,7 +31,7 @@ export const SPLITS: readonly Mutation[] = [
   },
   {
     name: 'the child serves before the hand-over',
-    test: 'test/state-machine/split/clients.slow.test.ts',
+    test: 'test/features/split/clients.slow.test.ts',
     point: 'C39',
     focus: 'splits',
     file: `${SPLIT}/split.ts`,
@@ -64,7 +64,7 @@ export const SPLITS: readonly Mutation[] = [
   },
   {
     name: 'the log of the child starts below the index of its parent',
-    test: 'test/state-machine/split/attacks.test.ts',
+    test: 'test/features/split/attacks.test.ts',
     point: 'C41',
     focus: 'splits',
     file: 'packages/decoraft/src/features/placement/splits.ts',
@@ -73,7 +73,7 @@ export const SPLITS: readonly Mutation[] = [
   },
   {
     name: 'the child keeps a log time before that of its parent',
-    test: 'test/state-machine/split/attacks.test.ts',
+    test: 'test/features/split/attacks.test.ts',
     title: 'starts the child at the log time of the parent',
     point: 'C48',
     focus: 'splits',
@@ -83,7 +83,7 @@ export const SPLITS: readonly Mutation[] = [
   },
   {
     name: 'subscriptions do not move to the child',
-    test: 'test/state-machine/split/attacks.test.ts',
+    test: 'test/features/split/attacks.test.ts',
     point: 'C41',
     focus: 'splits',
     file: `${SPLIT}/split.ts`,
@@ -92,7 +92,7 @@ export const SPLITS: readonly Mutation[] = [
   },
   {
     name: 'the parent accepts a subscription to a key that has moved',
-    test: 'test/state-machine/split/subscribe.test.ts',
+    test: 'test/features/split/subscribe.test.ts',
     point: 'C41',
     focus: 'subscribers',
     file: 'packages/decoraft/src/toolkit/state-machine/replica/replica-core.ts',
@@ -101,7 +101,7 @@ export const SPLITS: readonly Mutation[] = [
   },
   {
     name: 'live queries miss the hand-over',
-    test: 'test/state-machine/split/split.test.ts',
+    test: 'test/features/split/split.test.ts',
     point: 'C41',
     focus: 'splits',
     file: `${SPLIT}/split.ts`,
@@ -118,7 +118,7 @@ export const SPLITS: readonly Mutation[] = [
   },
   {
     name: 'the end of a session does not reach the children',
-    test: 'test/state-machine/split/clients.slow.test.ts',
+    test: 'test/features/split/clients.slow.test.ts',
     point: 'C40',
     focus: 'splits',
     file: 'packages/decoraft/src/toolkit/state-machine/replica/replica-core.ts',
@@ -136,7 +136,7 @@ export const SPLITS: readonly Mutation[] = [
   },
   {
     name: 'a new command overtakes one that is moving to the child',
-    test: 'test/state-machine/split/scenarios.slow.test.ts',
+    test: 'test/features/split/scenarios.slow.test.ts',
     title: 'lets no command overtake one that has not reached',
     point: 'C39',
     file: 'packages/decoraft/src/toolkit/client/group-client.ts',
@@ -145,7 +145,7 @@ export const SPLITS: readonly Mutation[] = [
   },
   {
     name: 'pending messages stay in the parent at the hand-over',
-    test: 'test/state-machine/split/attacks.test.ts',
+    test: 'test/features/split/attacks.test.ts',
     title: 'moves a pending message with the hand-over',
     point: 'C39',
     file: 'packages/decoraft/src/features/split/split.ts',
@@ -154,7 +154,7 @@ export const SPLITS: readonly Mutation[] = [
   },
   {
     name: 'a child removes an ended session before its entities have arrived',
-    test: 'test/state-machine/split/attacks.test.ts',
+    test: 'test/features/split/attacks.test.ts',
     title: 'calls sessionEnded of a moved entity',
     file: 'packages/decoraft/src/toolkit/state-machine/replica/replica-core.ts',
     find: 'if (!this.features.ownership.isReady) return;',
@@ -163,7 +163,7 @@ export const SPLITS: readonly Mutation[] = [
   },
   {
     name: 'a child expires the sessions that send it no heartbeats',
-    test: 'test/state-machine/split/scenarios.slow.test.ts',
+    test: 'test/features/split/scenarios.slow.test.ts',
     title: 'stays alive in a child that the client has never called',
     point: 'C40',
     file: 'packages/decoraft/src/toolkit/host/duties/session-keeper.ts',

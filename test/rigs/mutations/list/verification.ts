@@ -1,9 +1,9 @@
 import type { Mutation } from '../mutation.js';
 
 const SOURCES = 'packages/decoraft/src';
-const test = 'test/host/verification/healing.test.ts';
-const damageTest = 'test/host/verification/damage.slow.test.ts';
-const countTest = 'packages/decoraft/test/state-machine/divergence.test.ts';
+const test = 'test/toolkit/host/verification/healing.test.ts';
+const damageTest = 'test/toolkit/host/verification/damage.slow.test.ts';
+const countTest = 'packages/decoraft/test/toolkit/state-machine/divergence.test.ts';
 
 export const VERIFICATION: readonly Mutation[] = [
   {
@@ -19,7 +19,7 @@ export const VERIFICATION: readonly Mutation[] = [
     file: 'packages/decoraft/src/toolkit/state-machine/transaction/protect-fields.ts',
     find: 'log.addWritesTo(digest)',
     replace: 'return',
-    test: 'test/host/verification/digest.slow.test.ts',
+    test: 'test/toolkit/host/verification/digest.slow.test.ts',
   },
   {
     name: 'verification: an idle leader does not log its digest',
@@ -145,13 +145,13 @@ export const VERIFICATION: readonly Mutation[] = [
     file: `${SOURCES}/toolkit/state-machine/fields/read-trace.ts`,
     find: 'this.#written.push(value);',
     replace: '',
-    test: 'test/host/verification/digest.slow.test.ts',
+    test: 'test/toolkit/host/verification/digest.slow.test.ts',
   },
   {
     name: 'healing: a constructor that differs counts as damage',
     file: `${SOURCES}/toolkit/state-machine/transaction/transaction.ts`,
     find: ' || record?.hasNewFields',
     replace: '',
-    test: 'test/host/verification/digest.slow.test.ts',
+    test: 'test/toolkit/host/verification/digest.slow.test.ts',
   },
 ];

@@ -5,8 +5,8 @@ import { Counter } from '../../../../examples/counter/src/generated/operations.j
 import { KeyValue } from '../../../../examples/key-value/src/generated/operations.js';
 import { Cart, Lobby, Show } from '../../../../examples/shop/src/generated/operations.js';
 import { Results } from '../../../../examples/task-queue/src/generated/operations.js';
-import { Clerk, Shop } from '../../../http/generated/operations.js';
-import { Leases } from '../../../state-machine/timers/generated/operations.js';
+import { Clerk, Shop } from '../../../features/http/generated/operations.js';
+import { Leases } from '../../../toolkit/state-machine/timers/generated/operations.js';
 
 await startNode({
   http: true,

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Notes } from '../../../client/generated/operations.js';
+import { Notes } from '../../../toolkit/client/generated/operations.js';
 import { freePeers, until } from '../../../support/node-process.js';
 import { findChromium, Page } from '../../../web/chromium.js';
 import { startNginx, startWebServer } from './servers.mjs';

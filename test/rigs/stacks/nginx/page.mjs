@@ -3,7 +3,7 @@ import { useCommand, useConnection, useEvent, useLive, useLiveList, useSuspenseL
 import { connect } from 'decoraft/client';
 import { Component, createElement, Suspense, useState } from 'react';
 import { createRoot } from 'react-dom/client';
-import { NotesClient } from '../../../client/generated/notes.client.js';
+import { NotesClient } from '../../../toolkit/client/generated/notes.client.js';
 
 const page = { shown: [], sent: [], resets: [] };
 Object.assign(globalThis, { page });

@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { FIELDS, KEYS, QUERIES, startSpecimens } from '../../../replay/dump/specimens.js';
+import { FIELDS, KEYS, QUERIES, startSpecimens } from '../../../features/dump/specimens.js';
 import { startPostgres } from '../postgres-server.mjs';
 import { createReader } from '../reader.mjs';
 
-const ANSWERS = new URL('../../../replay/dump/postgresql-answers.json', import.meta.url);
+const ANSWERS = new URL('../../../features/dump/postgresql-answers.json', import.meta.url);
 
 const reader = await createReader('docs/guide/dump.md', { ports: [5432] });
 

@@ -15,7 +15,7 @@ import {
   World,
 } from 'decoraft/internal/testing';
 import { restoreBackup } from 'decoraft/server';
-import { Bucket } from '../../../server/backup/bucket.js';
+import { Bucket } from '../../../features/backup/bucket.js';
 import { createViolation, type EndedRun, type Feature } from '../feature.js';
 
 /** For this long after a phase of a split, only some parts have uploaded it. Random moments rarely hit that. */

@@ -2,7 +2,7 @@ import type { Cluster } from 'decoraft/client';
 import { getDetail, getErrorMessage } from 'decoraft/internal/base';
 import { choose } from 'decoraft/internal/testing';
 import { entities } from 'decoraft/server';
-import { Echo, Pool, Relay, Sink } from '../../../rpc/limits/generated/operations.js';
+import { Echo, Pool, Relay, Sink } from '../../../toolkit/rpc/limits/generated/operations.js';
 import { ATTACKERS, byAnyRoute, open, type Request, SHARED } from '../attacks.js';
 import { check, createViolation, type Feature, sum } from '../feature.js';
 

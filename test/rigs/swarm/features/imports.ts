@@ -5,7 +5,7 @@ import type { ImportedPart, ImportResult, ImportStatus } from 'decoraft/internal
 import { choose, integerBetween } from 'decoraft/internal/testing';
 import { entities } from 'decoraft/server';
 import { isDeepStrictEqual } from 'node:util';
-import { readAll } from '../../../state-machine/indexes/support.js';
+import { readAll } from '../../../toolkit/state-machine/indexes/support.js';
 import { beginImport, importData } from '../../../support/imports.js';
 import { type Contents, ROWS } from '../catalog/crate.machine.js';
 import { CrateClient } from '../catalog/generated/crate.client.js';

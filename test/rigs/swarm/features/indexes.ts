@@ -1,7 +1,7 @@
 import type { IndexPage } from 'decoraft/client';
 import { choose } from 'decoraft/internal/testing';
 import { entities } from 'decoraft/server';
-import { listEntities, readAll } from '../../../state-machine/indexes/support.js';
+import { listEntities, readAll } from '../../../toolkit/state-machine/indexes/support.js';
 import { Score } from '../catalog/generated/operations.js';
 import { ScoreClient } from '../catalog/generated/score.client.js';
 import { check, createViolation, type Feature, follow } from '../feature.js';

@@ -5,7 +5,7 @@ import { Eraser } from 'decoraft/internal/features/erasure';
 import { GROUP_METADATA } from 'decoraft/internal/protocol';
 import { choose, type Stage, type WorkloadContext } from 'decoraft/internal/testing';
 import { entities } from 'decoraft/server';
-import { Bill, Claim, Club, Patron } from '../../../state-machine/erasure/generated/operations.js';
+import { Bill, Claim, Club, Patron } from '../../../features/erasure/generated/operations.js';
 import { excuse } from '../clients.js';
 import { call, check, type Feature, listReplicas } from '../feature.js';
 

@@ -3,7 +3,7 @@ import type { Cluster } from 'decoraft/client';
 import { hasCode } from 'decoraft/internal/base';
 import { choose } from 'decoraft/internal/testing';
 import { entities } from 'decoraft/server';
-import { ATTEMPTS, createShelves, type Shelves } from '../../../state-machine/read-only/attempts.js';
+import { ATTEMPTS, createShelves, type Shelves } from '../../../toolkit/state-machine/read-only/attempts.js';
 import { call, check, type Feature } from '../feature.js';
 import { Cabinet } from '../machines/generated/operations.js';
 

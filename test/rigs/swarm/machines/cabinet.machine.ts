@@ -1,5 +1,5 @@
 import { cmd, qry, StateMachine } from 'decoraft';
-import { ATTEMPTS, createShelves, type Shelves } from '../../../state-machine/read-only/attempts.js';
+import { ATTEMPTS, createShelves, type Shelves } from '../../../toolkit/state-machine/read-only/attempts.js';
 
 export class Cabinet extends StateMachine {
   private shelves = createShelves();

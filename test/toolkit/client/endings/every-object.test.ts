@@ -74,7 +74,7 @@ it.each(DISTURBANCES)(
 );
 
 it('each public object of a client has a row', () => {
-  const api = readFileSync(new URL('../../tooling/public-api.txt', import.meta.url), 'utf8');
+  const api = readFileSync(new URL('../../../tooling/public-api.txt', import.meta.url), 'utf8');
   const ofClients = /^(decoraft\/(client|membership|sharding)|@decoraft\/(collections\/.+|react))\n/;
   const sections = api.split(/^## /m).filter((section) => ofClients.test(section));
   const declarations = sections.flatMap((section) => section.split(/^(?=\w)/m).slice(1));

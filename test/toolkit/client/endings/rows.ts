@@ -22,8 +22,8 @@ import { ShardRing } from 'decoraft/sharding';
 import { Server } from 'socket.io';
 import { onTestFinished } from 'vitest';
 import { GreeterClient } from '../../service/generated/greeter.client.js';
-import { BillClient } from '../../state-machine/erasure/generated/bill.client.js';
-import { renderHook } from '../../support/render-hook.js';
+import { BillClient } from '../../../features/erasure/generated/bill.client.js';
+import { renderHook } from '../../../support/render-hook.js';
 import { NotesClient } from '../generated/notes.client.js';
 import type { World } from './world.js';
 

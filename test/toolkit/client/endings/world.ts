@@ -22,12 +22,12 @@ import { SimulatedDisk } from 'decoraft/internal/storage/simulated';
 import { durableStorage } from 'decoraft/parts';
 import { entities, restoreBackup, ShardWeights } from 'decoraft/server';
 import { onTestFinished, vi } from 'vitest';
-import { Workspace } from '../../../packages/cli/test/command.js';
-import { Bucket } from '../../server/backup/bucket.js';
+import { Workspace } from '../../../../packages/cli/test/command.js';
+import { Bucket } from '../../../features/backup/bucket.js';
 import { Greeter } from '../../service/generated/operations.js';
-import { Bill } from '../../state-machine/erasure/generated/operations.js';
-import { FaultyLinks } from '../../support/faulty-links.js';
-import { VirtualCluster } from '../../support/virtual-cluster.js';
+import { Bill } from '../../../features/erasure/generated/operations.js';
+import { FaultyLinks } from '../../../support/faulty-links.js';
+import { VirtualCluster } from '../../../support/virtual-cluster.js';
 import { Notes } from '../generated/operations.js';
 
 export const SESSION_MS = 5_000;

@@ -1,5 +1,5 @@
 /** The sources of an application that has every kind of bug in every place of user code. An argument selects the bug. */
-import type { Files } from '../../project/project.js';
+import type { Files } from '../../../project/project.js';
 
 /** The limit that each bug exceeds. A busy computer may reach the time limit before the memory limit. */
 export const BUGS = {

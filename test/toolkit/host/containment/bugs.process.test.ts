@@ -4,7 +4,7 @@ import { hasCode } from 'decoraft/internal/base';
 import { describeFault } from 'decoraft/internal/protocol';
 import { ClusterAdmin } from 'decoraft/server';
 import { afterAll, beforeAll, describe, expect, it, onTestFailed } from 'vitest';
-import { until } from '../../support/node-process.js';
+import { until } from '../../../support/node-process.js';
 import { type AppClient, type Bug, BUGS, SECOND_RELEASE } from './buggy-app.js';
 import { BuggyApp, SupervisedCluster } from './supervised-cluster.js';
 

@@ -1,9 +1,9 @@
 /** A call that is stopped within a library must not change what later calls calculate. */
 import { callGuard, detectFault, NEVER_INTERRUPTS, type Sandbox } from 'decoraft/internal/base';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
-import { buildProgram, createLibrary, deploy, type Program } from '../../project/deployment.js';
-import { Project } from '../../project/project.js';
-import { VirtualCluster } from '../../support/virtual-cluster.js';
+import { buildProgram, createLibrary, deploy, type Program } from '../../../project/deployment.js';
+import { Project } from '../../../project/project.js';
+import { VirtualCluster } from '../../../support/virtual-cluster.js';
 
 const createMoney = (name: string) =>
   createLibrary(

@@ -1,10 +1,10 @@
 import { createContext, Script } from 'node:vm';
 import { StateMachine } from 'decoraft';
 import { expect, it } from 'vitest';
-import { encodeState } from '../../../packages/decoraft/src/toolkit/state-machine/fields/encoder.js';
-import { PendingFields } from '../../../packages/decoraft/src/toolkit/state-machine/fields/machine-state.js';
-import { UndoLog } from '../../../packages/decoraft/src/toolkit/state-machine/fields/undo-log.js';
-import { seeds } from '../../support/seeds.js';
+import { encodeState } from '../../../../packages/decoraft/src/toolkit/state-machine/fields/encoder.js';
+import { PendingFields } from '../../../../packages/decoraft/src/toolkit/state-machine/fields/machine-state.js';
+import { UndoLog } from '../../../../packages/decoraft/src/toolkit/state-machine/fields/undo-log.js';
+import { seeds } from '../../../support/seeds.js';
 
 class Everything extends StateMachine {
   list = [{ count: 1 }, { count: 2 }, { count: 3 }];

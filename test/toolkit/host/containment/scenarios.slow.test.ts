@@ -7,8 +7,8 @@ import { Replay } from 'decoraft/internal/features/replay';
 import { FEATURE_STATES } from 'decoraft/internal/node';
 import { entities } from 'decoraft/server';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { Counter } from '../../../examples/counter/src/counter.machine.js';
-import { call } from '../../rigs/swarm/feature.js';
+import { Counter } from '../../../../examples/counter/src/counter.machine.js';
+import { call } from '../../../rigs/swarm/feature.js';
 import { Notes, ScriptedCluster } from './scripted-cluster.js';
 
 const FAILED = 'ResourceExhausted';

@@ -6,10 +6,10 @@ import { ADMIN_SERVICE, type CallDecision, type UndecidedCall } from 'decoraft/i
 import { AdminServiceClient } from 'decoraft/internal/server';
 import { defineOperations } from 'decoraft/internal/state-machine';
 import { expect, onTestFinished } from 'vitest';
-import { FaultyLinks } from '../../support/faulty-links.js';
-import { interruptAt } from '../../support/interrupt.js';
-import { VirtualCluster, type VirtualOptions } from '../../support/virtual-cluster.js';
-import { Caller } from '../../rigs/swarm/feature.js';
+import { FaultyLinks } from '../../../support/faulty-links.js';
+import { interruptAt } from '../../../support/interrupt.js';
+import { VirtualCluster, type VirtualOptions } from '../../../support/virtual-cluster.js';
+import { Caller } from '../../../rigs/swarm/feature.js';
 
 export class Notes extends StateMachine {
   private notes: string[] = [];

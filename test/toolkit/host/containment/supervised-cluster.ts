@@ -2,11 +2,11 @@ import { spawnSync } from 'node:child_process';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { type Cluster, connect } from 'decoraft/client';
 import { createSecret, createToken } from 'decoraft/server';
-import { type Files, Project } from '../../project/project.js';
-import { freePeers, NodeProcess, until } from '../../support/node-process.js';
+import { type Files, Project } from '../../../project/project.js';
+import { freePeers, NodeProcess, until } from '../../../support/node-process.js';
 import { type AppClient, type AppEntities, FIRST_RELEASE } from './buggy-app.js';
 
-const CLI = fileURLToPath(new URL('../../../packages/cli/dist/main.js', import.meta.url));
+const CLI = fileURLToPath(new URL('../../../../packages/cli/dist/main.js', import.meta.url));
 const PRODUCTION = '--import=data:text/javascript,process.env.NODE_ENV="production"';
 /** A call may have to outlast several restarts on a busy computer. */
 const PATIENT = { timeoutMs: 120_000 };

@@ -1,10 +1,14 @@
 import { createDeferred, VirtualClock } from 'decoraft/internal/base';
 import { ClusterAdmin } from 'decoraft/server';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { CounterClient } from '../../../examples/counter/src/generated/counter.client.js';
-import { IDS, type MonitoredCluster, startMonitored } from '../../server/monitoring/monitored-cluster.js';
-import { FaultyLinks } from '../../support/faulty-links.js';
-import type { VirtualCluster } from '../../support/virtual-cluster.js';
+import { CounterClient } from '../../../../examples/counter/src/generated/counter.client.js';
+import {
+  IDS,
+  type MonitoredCluster,
+  startMonitored,
+} from '../../../features/monitoring/monitored-cluster.js';
+import { FaultyLinks } from '../../../support/faulty-links.js';
+import type { VirtualCluster } from '../../../support/virtual-cluster.js';
 
 const isSick = (cluster: VirtualCluster, id: string, group?: string): boolean =>
   cluster.node(id, group).groupStatus.node!.health.isSick;

@@ -1,8 +1,8 @@
 import { simulateWith, type Stage } from 'decoraft/internal/testing';
 import { describe, expect, it } from 'vitest';
-import { Counter } from '../../../examples/counter/src/counter.machine.js';
-import { CounterClient } from '../../../examples/counter/src/generated/counter.client.js';
-import '../../../examples/counter/src/generated/operations.js';
+import { Counter } from '../../../../examples/counter/src/counter.machine.js';
+import { CounterClient } from '../../../../examples/counter/src/generated/counter.client.js';
+import '../../../../examples/counter/src/generated/operations.js';
 
 /** The condition begins suddenly, after the first election. */
 const BEGIN_MS = 3_000;

@@ -6,8 +6,8 @@ import type { RpcLimits } from 'decoraft/internal/rpc';
 import { connect } from 'decoraft/client';
 import type { InFlightLimits } from 'decoraft/internal/client';
 import type { HostSettings } from 'decoraft/internal/host';
-import { until } from '../../support/node-process.js';
-import { ProcessCluster } from '../../support/process-cluster.js';
+import { until } from '../../../support/node-process.js';
+import { ProcessCluster } from '../../../support/process-cluster.js';
 
 const program = (name: string): string => fileURLToPath(new URL(name, import.meta.url));
 

@@ -7,8 +7,8 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { encodeProposal } from 'decoraft/internal/protocol';
 import { type Cluster, connect } from 'decoraft/client';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { until } from '../../support/node-process.js';
-import type { ProcessCluster } from '../../support/process-cluster.js';
+import { until } from '../../../support/node-process.js';
+import type { ProcessCluster } from '../../../support/process-cluster.js';
 import {
   type ClientOptions,
   type NodeState,

@@ -1,8 +1,8 @@
 import { type Clock, sleep } from 'decoraft/internal/base';
 import { memoryStorage, type Storage } from 'decoraft/parts';
 import { expect, it, onTestFinished } from 'vitest';
-import { CounterClient } from '../../../examples/counter/src/generated/counter.client.js';
-import { VirtualCluster } from '../../support/virtual-cluster.js';
+import { CounterClient } from '../../../../examples/counter/src/generated/counter.client.js';
+import { VirtualCluster } from '../../../support/virtual-cluster.js';
 
 /** The commands that a client has in flight. */
 const WINDOW = 2_048;

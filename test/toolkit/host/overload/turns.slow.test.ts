@@ -9,8 +9,8 @@ import { setImmediate } from 'node:timers/promises';
 import type { HostSettings } from 'decoraft/internal/host';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
-import { VirtualCluster } from '../../support/virtual-cluster.js';
-import { call } from '../../rigs/swarm/feature.js';
+import { VirtualCluster } from '../../../support/virtual-cluster.js';
+import { call } from '../../../rigs/swarm/feature.js';
 
 const WORK_MS = 25;
 const LONG = { timeoutMs: 600_000 };

@@ -4,8 +4,8 @@ import { operationId } from 'decoraft/internal/protocol';
 import { createFunctionService } from 'decoraft/internal/rpc';
 import { defineOperations } from 'decoraft/internal/state-machine';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { call } from '../../rigs/swarm/feature.js';
-import { VirtualCluster } from '../../support/virtual-cluster.js';
+import { call } from '../../../rigs/swarm/feature.js';
+import { VirtualCluster } from '../../../support/virtual-cluster.js';
 
 /** The time of all calls so far. The clock of the node is ahead by this time. */
 let workedMs = 0;

@@ -8,15 +8,15 @@ import type { Dialer } from 'decoraft/internal/rpc';
 import { memoryStorage, type Storage } from 'decoraft/parts';
 import { createSecret, entities } from 'decoraft/server';
 import { expect, it, onTestFinished } from 'vitest';
-import { createRequest } from '../../http/support.js';
+import { createRequest } from '../../../features/http/support.js';
 import { ClubClient } from '../../state-machine/access/generated/club.client.js';
 import { MemoClient } from '../../state-machine/access/generated/memo.client.js';
 import { Club, Memo, Payslip, Porter } from '../../state-machine/access/generated/operations.js';
 import { PorterClient } from '../../state-machine/access/generated/porter.client.js';
 import { ChatClient } from '../../state-machine/tables/generated/chat.client.js';
 import { Chat } from '../../state-machine/tables/generated/operations.js';
-import { defineUncompiled } from '../../support/releases.js';
-import { VirtualCluster } from '../../support/virtual-cluster.js';
+import { defineUncompiled } from '../../../support/releases.js';
+import { VirtualCluster } from '../../../support/virtual-cluster.js';
 
 /** Hides the error of the disk in both ways. */
 class CarelessChat extends Chat {

@@ -1,8 +1,8 @@
 import type { Dialer } from 'decoraft/client';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { CounterClient } from '../../../examples/counter/src/generated/counter.client.js';
-import { FaultyLinks } from '../../support/faulty-links.js';
-import { VirtualCluster } from '../../support/virtual-cluster.js';
+import { CounterClient } from '../../../../examples/counter/src/generated/counter.client.js';
+import { FaultyLinks } from '../../../support/faulty-links.js';
+import { VirtualCluster } from '../../../support/virtual-cluster.js';
 
 const PAGE_COUNT = 90;
 /** Longer than the warm-up of a node and some rounds of moves. */

@@ -2,8 +2,8 @@ import { entities } from 'decoraft/server';
 import { expect, it, onTestFinished } from 'vitest';
 import { Room } from '../../state-machine/entities/generated/operations.js';
 import { RoomClient } from '../../state-machine/entities/generated/room.client.js';
-import { FaultyLinks } from '../../support/faulty-links.js';
-import { VirtualCluster } from '../../support/virtual-cluster.js';
+import { FaultyLinks } from '../../../support/faulty-links.js';
+import { VirtualCluster } from '../../../support/virtual-cluster.js';
 
 it('a live query receives only the change of a long list, and the whole list from another node', async () => {
   const cluster = await VirtualCluster.start({}, { machines: () => ({ rooms: entities(Room) }) });

@@ -2,7 +2,7 @@ import { ReplicatedMap, ReplicatedSet } from '@decoraft/collections';
 import { ReplicatedMapClient, ReplicatedSetClient } from '@decoraft/collections/client';
 import { getLiveQuery } from 'decoraft/client';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { VirtualCluster } from '../../support/virtual-cluster.js';
+import { VirtualCluster } from '../../../support/virtual-cluster.js';
 
 async function start() {
   const machines = () => ({ map: new ReplicatedMap(), set: new ReplicatedSet() });

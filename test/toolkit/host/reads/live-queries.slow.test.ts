@@ -14,13 +14,13 @@ import { join } from 'node:path';
 import type { Readable } from 'svelte/store';
 import { afterEach, expect, it } from 'vitest';
 import { effectScope, type Ref, ref } from 'vue';
-import { CounterClient } from '../../../examples/counter/src/generated/counter.client.js';
-import { KeyValueClient } from '../../../examples/key-value/src/generated/key-value.client.js';
-import { KeyValue } from '../../../examples/key-value/src/generated/operations.js';
-import { freePeers } from '../../support/node-process.js';
-import { PAGES } from '../../support/documentation.js';
-import { closeAll, later } from '../../support/later.js';
-import { VirtualCluster } from '../../support/virtual-cluster.js';
+import { CounterClient } from '../../../../examples/counter/src/generated/counter.client.js';
+import { KeyValueClient } from '../../../../examples/key-value/src/generated/key-value.client.js';
+import { KeyValue } from '../../../../examples/key-value/src/generated/operations.js';
+import { freePeers } from '../../../support/node-process.js';
+import { PAGES } from '../../../support/documentation.js';
+import { closeAll, later } from '../../../support/later.js';
+import { VirtualCluster } from '../../../support/virtual-cluster.js';
 
 afterEach(closeAll);
 
@@ -267,7 +267,7 @@ it('a lagging node sends no older value, and updates its live queries when it in
 /** Loads the code block of the guide that exports a function. */
 async function loadSnippet<Snippet>(name: string): Promise<Snippet> {
   const blocks = PAGES.get('docs/guide/web-apps.md')!.split(/```(?:ts)?/);
-  const folder = join(import.meta.dirname, '../../../.decoraft-test');
+  const folder = join(import.meta.dirname, '../../../../.decoraft-test');
   const path = join(folder, `${name}.ts`);
   mkdirSync(folder, { recursive: true });
   writeFileSync(

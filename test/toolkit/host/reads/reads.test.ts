@@ -2,8 +2,8 @@ import { decodeToken, encodeToken } from 'decoraft/internal/protocol';
 import type { Dialer } from 'decoraft/internal/rpc';
 import { type Cluster, connect, type Consistency, DecoraftError } from 'decoraft/client';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { CounterClient } from '../../../examples/counter/src/generated/counter.client.js';
-import { VirtualCluster } from '../../support/virtual-cluster.js';
+import { CounterClient } from '../../../../examples/counter/src/generated/counter.client.js';
+import { VirtualCluster } from '../../../support/virtual-cluster.js';
 
 const LEVELS: readonly Consistency[] = ['session', 'linearizable', 'lease', 'local'];
 const IDS = ['a', 'b', 'c'] as const;

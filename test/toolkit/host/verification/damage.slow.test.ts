@@ -5,11 +5,11 @@ import { findProblems } from 'decoraft/internal/server';
 import { defineOperations } from 'decoraft/internal/state-machine';
 import { ClusterAdmin, entities, takeBackup } from 'decoraft/server';
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { openArchive } from '../../../packages/decoraft/src/features/backup/archive/index.js';
-import { call, type Caller } from '../../rigs/swarm/feature.js';
-import { Bucket } from '../../server/backup/bucket.js';
-import { damageRows, getRawInstance, queryReplica } from '../../support/damage.js';
-import { VirtualCluster, type VirtualOptions } from '../../support/virtual-cluster.js';
+import { openArchive } from '../../../../packages/decoraft/src/features/backup/archive/index.js';
+import { call, type Caller } from '../../../rigs/swarm/feature.js';
+import { Bucket } from '../../../features/backup/bucket.js';
+import { damageRows, getRawInstance, queryReplica } from '../../../support/damage.js';
+import { VirtualCluster, type VirtualOptions } from '../../../support/virtual-cluster.js';
 
 const TEXT = 'the intact text';
 const DAMAGED = 'the broken text';

@@ -12,9 +12,9 @@ import { defineOperations, type Replica } from 'decoraft/internal/state-machine'
 import { entities } from 'decoraft/server';
 import { describe, expect, it } from 'vitest';
 import { EntityLog } from '../../state-machine/entities/entity-log.js';
-import { defineRelease } from '../../support/releases.js';
-import { getRawInstance } from '../../support/damage.js';
-import { FullReplica } from '../../support/replicas.js';
+import { defineRelease } from '../../../support/releases.js';
+import { getRawInstance } from '../../../support/damage.js';
+import { FullReplica } from '../../../support/replicas.js';
 
 /** @param input Stands for anything that is not in the log. It is 0 on one replica, and 1 on the other. */
 type Command = (self: Plain, input: number) => unknown;

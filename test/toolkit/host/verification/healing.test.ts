@@ -3,11 +3,11 @@ import { findProblems } from 'decoraft/internal/server';
 import { defineOperations } from 'decoraft/internal/state-machine';
 import { ClusterAdmin, restoreBackup } from 'decoraft/server';
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { Counter } from '../../../examples/counter/src/counter.machine.js';
-import { Workspace } from '../../../packages/cli/test/command.js';
-import { Bucket } from '../../server/backup/bucket.js';
-import { VirtualCluster, type VirtualOptions } from '../../support/virtual-cluster.js';
-import { Caller } from '../../rigs/swarm/feature.js';
+import { Counter } from '../../../../examples/counter/src/counter.machine.js';
+import { Workspace } from '../../../../packages/cli/test/command.js';
+import { Bucket } from '../../../features/backup/bucket.js';
+import { VirtualCluster, type VirtualOptions } from '../../../support/virtual-cluster.js';
+import { Caller } from '../../../rigs/swarm/feature.js';
 
 const IDS = ['a', 'b', 'c'];
 

@@ -3,11 +3,11 @@ import { connect } from 'decoraft/client';
 import { noopLogger } from 'decoraft/internal/base';
 import { startNode } from 'decoraft/server';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
-import { createDirectory } from '../../server/monitoring/promtool.js';
-import { buildProgram, createLibrary, type Program } from '../../project/deployment.js';
-import { Project } from '../../project/project.js';
-import { freePeers } from '../../support/node-process.js';
-import { VirtualCluster } from '../../support/virtual-cluster.js';
+import { createDirectory } from '../../../features/monitoring/promtool.js';
+import { buildProgram, createLibrary, type Program } from '../../../project/deployment.js';
+import { Project } from '../../../project/project.js';
+import { freePeers } from '../../../support/node-process.js';
+import { VirtualCluster } from '../../../support/virtual-cluster.js';
 
 const FILES = {
   ...createLibrary(

@@ -5,7 +5,7 @@ import { SimulatedDisk } from 'decoraft/internal/storage/simulated';
 import { durableStorage } from 'decoraft/parts';
 import { entities } from 'decoraft/server';
 import { expect, it, onTestFinished } from 'vitest';
-import { VirtualCluster } from '../../support/virtual-cluster.js';
+import { VirtualCluster } from '../../../support/virtual-cluster.js';
 import { Arena } from './arena.js';
 import { Sheet } from './generated/operations.js';
 import { SheetClient } from './generated/sheet.client.js';

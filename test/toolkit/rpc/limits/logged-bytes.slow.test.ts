@@ -4,7 +4,7 @@ import { encodeSessionPositions, GROUP_METHOD, type SubscriptionId } from 'decor
 import { defineOperations } from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
 import { expect, it, vi } from 'vitest';
-import { createRequest, readReply } from '../../http/support.js';
+import { createRequest, readReply } from '../../../features/http/support.js';
 import { toCall } from '../security/raw-user.js';
 import { Arena } from './arena.js';
 import { Sink } from './generated/operations.js';

@@ -4,9 +4,9 @@ import { DEFAULT_QUOTAS } from 'decoraft/internal/rpc/server';
 import { defineOperations } from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { ROWS } from '../../../examples/shop/src/catalog.js';
-import { CheckoutClient } from '../../../examples/shop/src/generated/checkout.client.js';
-import { LobbyClient } from '../../../examples/shop/src/generated/lobby.client.js';
+import { ROWS } from '../../../../examples/shop/src/catalog.js';
+import { CheckoutClient } from '../../../../examples/shop/src/generated/checkout.client.js';
+import { LobbyClient } from '../../../../examples/shop/src/generated/lobby.client.js';
 import {
   Cart,
   Checkout,
@@ -14,9 +14,9 @@ import {
   Order,
   Payments,
   Show,
-} from '../../../examples/shop/src/generated/operations.js';
-import { ShowClient } from '../../../examples/shop/src/generated/show.client.js';
-import { call } from '../../rigs/swarm/feature.js';
+} from '../../../../examples/shop/src/generated/operations.js';
+import { ShowClient } from '../../../../examples/shop/src/generated/show.client.js';
+import { call } from '../../../rigs/swarm/feature.js';
 import { Arena } from './arena.js';
 
 const CLICKS_PER_HOUR = 4 * 3_600;

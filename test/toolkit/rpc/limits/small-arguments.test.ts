@@ -4,8 +4,8 @@ import { machineId } from 'decoraft/internal/protocol';
 import { decodeValue, DEFAULT_QUOTAS, encodeValue } from 'decoraft/internal/rpc';
 import { entities } from 'decoraft/server';
 import { describe, expect, it } from 'vitest';
-import { createCall, GroupLog } from '../../state-machine/split/group-log.js';
-import { FullReplica } from '../../support/replicas.js';
+import { createCall, GroupLog } from '../../../features/split/group-log.js';
+import { FullReplica } from '../../../support/replicas.js';
 import { Pad, Sheet } from './generated/operations.js';
 
 /** The defaults of a large node. */

@@ -1,8 +1,8 @@
 /** A connection to a host that has lost power looks open until the keep-alive ends it, after 15 s. */
 import type { Dialer } from 'decoraft/internal/rpc';
 import { expect, onTestFinished, test } from 'vitest';
-import { CounterClient } from '../../../examples/counter/src/generated/counter.client.js';
-import { FaultyLinks } from '../../support/faulty-links.js';
+import { CounterClient } from '../../../../examples/counter/src/generated/counter.client.js';
+import { FaultyLinks } from '../../../support/faulty-links.js';
 import { startRig } from './rig.js';
 
 /** Well below the 3 s after which a call or a heartbeat times out. */

@@ -2,7 +2,7 @@ import { Lock } from '@decoraft/collections/client';
 import type { Clock } from 'decoraft/internal/base';
 import { methodId, readFrames } from 'decoraft/internal/rpc';
 import { expect, test } from 'vitest';
-import { CounterClient } from '../../../examples/counter/src/generated/counter.client.js';
+import { CounterClient } from '../../../../examples/counter/src/generated/counter.client.js';
 import { startRig } from './rig.js';
 
 /** Five seconds to notice the silence, and a moment to continue on another node. */

@@ -2,8 +2,8 @@ import { Locks, Value } from '@decoraft/collections';
 import type { ConnectOptions, Dialer } from 'decoraft/client';
 import type { HostSettings } from 'decoraft/internal/host';
 import { onTestFinished } from 'vitest';
-import { FaultyLinks } from '../../support/faulty-links.js';
-import { VirtualCluster, type VirtualOptions } from '../../support/virtual-cluster.js';
+import { FaultyLinks } from '../../../support/faulty-links.js';
+import { VirtualCluster, type VirtualOptions } from '../../../support/virtual-cluster.js';
 
 interface RigOptions extends VirtualOptions {
   /** Whether clients need a token. It consists of an ID and roles, separated by spaces. */

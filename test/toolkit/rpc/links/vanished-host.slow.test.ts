@@ -3,11 +3,11 @@ import { DecoraftError, sleep } from 'decoraft/internal/base';
 import { encodeValue, methodId, readFrames } from 'decoraft/internal/rpc';
 import { entities } from 'decoraft/server';
 import { expect, test, vi } from 'vitest';
-import { CounterClient } from '../../../examples/counter/src/generated/counter.client.js';
+import { CounterClient } from '../../../../examples/counter/src/generated/counter.client.js';
 import { BoxClient } from '../../state-machine/messages/generated/box.client.js';
 import { Box } from '../../state-machine/messages/generated/operations.js';
-import { MOVES, STAYS } from '../../state-machine/split/support.js';
-import type { FaultyLinks } from '../../support/faulty-links.js';
+import { MOVES, STAYS } from '../../../features/split/support.js';
+import type { FaultyLinks } from '../../../support/faulty-links.js';
 import { startRig } from './rig.js';
 
 const TARGET_MS = 1_500;

@@ -11,8 +11,8 @@ import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
 import { DEFAULT_QUOTAS } from 'decoraft/internal/rpc/server';
 import { entities } from 'decoraft/server';
 import { expect, test } from 'vitest';
-import { createCall, GroupLog } from '../../state-machine/split/group-log.js';
-import { FullReplica, toEntry } from '../../support/replicas.js';
+import { createCall, GroupLog } from '../../../features/split/group-log.js';
+import { FullReplica, toEntry } from '../../../support/replicas.js';
 import { Stop } from './generated/operations.js';
 
 const STOPS = machineId('stops');

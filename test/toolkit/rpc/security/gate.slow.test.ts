@@ -20,7 +20,7 @@ import { get } from 'node:http';
 import { connect } from 'node:net';
 import { getPin } from 'decoraft/internal/rpc/server';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { createRequest, EventReader, STREAM } from '../../http/support.js';
+import { createRequest, EventReader, STREAM } from '../../../features/http/support.js';
 import { LateOrdersClient } from './generated/late-orders.client.js';
 import { LateOrders, Profiles } from './generated/operations.js';
 import { ProfilesClient } from './generated/profiles.client.js';

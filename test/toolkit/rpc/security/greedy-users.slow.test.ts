@@ -1,7 +1,7 @@
 import { entities } from 'decoraft/server';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { Workspace } from '../../../packages/cli/test/command.js';
-import { call } from '../../rigs/swarm/feature.js';
+import { Workspace } from '../../../../packages/cli/test/command.js';
+import { call } from '../../../rigs/swarm/feature.js';
 import { type Contents, Hoard, Pile } from './hoard.js';
 import { PATIENT, POLL, SecureCluster } from './secure-cluster.js';
 

@@ -13,10 +13,10 @@ import { type Cluster, connect, type DecoraftError } from 'decoraft/client';
 import { type DecoraftNode, startNode } from 'decoraft/server';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { WebSocket } from 'ws';
-import { KeyValueClient } from '../../../examples/key-value/src/generated/key-value.client.js';
-import '../../../examples/key-value/src/generated/operations.js';
-import { KeyValue } from '../../../examples/key-value/src/key-value.machine.js';
-import { freePeers } from '../../support/node-process.js';
+import { KeyValueClient } from '../../../../examples/key-value/src/generated/key-value.client.js';
+import '../../../../examples/key-value/src/generated/operations.js';
+import { KeyValue } from '../../../../examples/key-value/src/key-value.machine.js';
+import { freePeers } from '../../../support/node-process.js';
 
 let node: DecoraftNode;
 let cluster: Cluster;

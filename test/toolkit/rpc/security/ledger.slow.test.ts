@@ -14,8 +14,8 @@ import { DEFAULT_QUOTAS } from 'decoraft/internal/rpc/server';
 import { defineOperations } from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
 import { describe, expect, test } from 'vitest';
-import { createCall, GroupLog } from '../../state-machine/split/group-log.js';
-import { FullReplica } from '../../support/replicas.js';
+import { createCall, GroupLog } from '../../../features/split/group-log.js';
+import { FullReplica } from '../../../support/replicas.js';
 import { type Contents, Hoard, Pile } from './hoard.js';
 
 class Plain extends StateMachine {

@@ -3,8 +3,8 @@ import { createSecret, createToken, type DecoraftNode, type NodeOptions, startNo
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { freePeers, until } from '../../support/node-process.js';
-import { startTunedNode, type TunedNodeOptions } from '../../support/tuned-node.js';
+import { freePeers, until } from '../../../support/node-process.js';
+import { startTunedNode, type TunedNodeOptions } from '../../../support/tuned-node.js';
 import { Desk, Vault } from './generated/operations.js';
 import { VaultClient } from './generated/vault.client.js';
 

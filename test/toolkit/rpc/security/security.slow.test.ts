@@ -40,18 +40,18 @@ import { rmSync, statSync } from 'node:fs';
 import { connect as connectSocket, createServer } from 'node:net';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
-import { ActiveReplica } from '../../support/active-replica.js';
-import { freePeers, until } from '../../support/node-process.js';
-import { Workspace } from '../../../packages/cli/test/command.js';
-import { encodeMessage } from '../../../packages/decoraft/dist/toolkit/host/peers/raft-messages.js';
-import { SessionMonitor } from '../../../packages/decoraft/dist/toolkit/host/duties/session-monitor.js';
-import { MemberRegistry } from '../../../packages/decoraft/dist/features/membership/registry/generated/operations.js';
+import { ActiveReplica } from '../../../support/active-replica.js';
+import { freePeers, until } from '../../../support/node-process.js';
+import { Workspace } from '../../../../packages/cli/test/command.js';
+import { encodeMessage } from '../../../../packages/decoraft/dist/toolkit/host/peers/raft-messages.js';
+import { SessionMonitor } from '../../../../packages/decoraft/dist/toolkit/host/duties/session-monitor.js';
+import { MemberRegistry } from '../../../../packages/decoraft/dist/features/membership/registry/generated/operations.js';
 import { Configuration, Master } from 'decoraft/internal/service/standard';
 import { DeskClient } from './generated/desk.client.js';
 import { Vault } from './generated/operations.js';
 import { VaultClient } from './generated/vault.client.js';
 import { PATIENT, POLL, SecureCluster } from './secure-cluster.js';
-import { PAGES } from '../../support/documentation.js';
+import { PAGES } from '../../../support/documentation.js';
 
 const GROUP = serviceId(groupServiceName('main'));
 const ADA = { id: 'ada', roles: ['user', 'editor'] };
@@ -320,7 +320,7 @@ it('every built-in method has the documented permissions for every role', async 
   for (const { prototype } of [Master, Configuration, MemberRegistry, PlacementTable]) {
     const machine = Object.create(prototype) as Vault;
     const table = getOperations(machine);
-    // `test/state-machine/named` checks the one query that `decoraft:backend` may call.
+    // `test/features/export` checks the one query that `decoraft:backend` may call.
     const operations = table.operations.filter(({ name }) => name !== 'namedSubscriptions');
     const roles = new Set(operations.map(({ name }) => String(getRoles(machine, name))));
     expect([table.machine, ...roles]).toEqual([table.machine, 'decoraft:admin']);

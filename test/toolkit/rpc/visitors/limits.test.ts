@@ -1,6 +1,6 @@
 import { openChannel } from 'decoraft/internal/rpc';
 import { describe, expect, it } from 'vitest';
-import { collect } from '../../support/streams.js';
+import { collect } from '../../../support/streams.js';
 import { startSite } from './site.js';
 
 type Site = Awaited<ReturnType<typeof startSite>>;

@@ -1,7 +1,7 @@
 import { webSocketDialer } from 'decoraft/internal/rpc';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { WebSocket } from 'ws';
-import { createRequest, EventReader, readReply, STREAM } from '../../http/support.js';
+import { createRequest, EventReader, readReply, STREAM } from '../../../features/http/support.js';
 import { PATIENT, POLL, SecureCluster } from '../security/secure-cluster.js';
 import { createAppClient } from './generated/client.js';
 import { machines } from './generated/server.js';

@@ -1,7 +1,7 @@
 import { type Cluster, type ConnectOptions, DecoraftError, type Dialer } from 'decoraft/client';
 import type { NodeDescription } from 'decoraft/internal/node';
 import { onTestFinished } from 'vitest';
-import { VirtualCluster } from '../../support/virtual-cluster.js';
+import { VirtualCluster } from '../../../support/virtual-cluster.js';
 import { Desk } from '../security/generated/operations.js';
 import { createAppClient } from './generated/client.js';
 import { machines } from './generated/server.js';

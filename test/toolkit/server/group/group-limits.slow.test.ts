@@ -1,8 +1,8 @@
 import type { DecoraftError } from 'decoraft/client';
 import { DEFAULT_GROUP_LIMITS, type GroupLimits } from 'decoraft/internal/protocol';
 import { afterEach, describe, expect, it } from 'vitest';
-import { CounterClient } from '../../../examples/counter/src/generated/counter.client.js';
-import { VirtualCluster } from '../../support/virtual-cluster.js';
+import { CounterClient } from '../../../../examples/counter/src/generated/counter.client.js';
+import { VirtualCluster } from '../../../support/virtual-cluster.js';
 
 const IDS = ['a', 'b', 'c'] as const;
 let cluster: VirtualCluster;

@@ -6,10 +6,10 @@ import { backup } from 'decoraft/features/backup';
 import { durableStorage, RaftService, RpcServer } from 'decoraft/parts';
 import { createFunctionService, restoreBackup, takeBackup } from 'decoraft/server';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { CounterClient } from '../../../examples/counter/src/generated/counter.client.js';
-import { Counter } from '../../../examples/counter/src/generated/operations.js';
-import { closeAll, later } from '../../support/later.js';
-import { until } from '../../support/node-process.js';
+import { CounterClient } from '../../../../examples/counter/src/generated/counter.client.js';
+import { Counter } from '../../../../examples/counter/src/generated/operations.js';
+import { closeAll, later } from '../../../support/later.js';
+import { until } from '../../../support/node-process.js';
 
 const describeGroup = () => ({ machines: { counter: new Counter() } });
 

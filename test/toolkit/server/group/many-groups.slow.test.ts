@@ -5,9 +5,9 @@ import { connect } from 'decoraft/client';
 import { noopLogger } from 'decoraft/internal/base';
 import { startNode } from 'decoraft/server';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { Counter } from '../../../examples/counter/src/counter.machine.js';
-import { CounterClient } from '../../../examples/counter/src/generated/counter.client.js';
-import { VirtualCluster } from '../../support/virtual-cluster.js';
+import { Counter } from '../../../../examples/counter/src/counter.machine.js';
+import { CounterClient } from '../../../../examples/counter/src/generated/counter.client.js';
+import { VirtualCluster } from '../../../support/virtual-cluster.js';
 
 const GROUPS = Array.from({ length: 60 }, (_, at) => `group-${at}`);
 

@@ -12,13 +12,13 @@ import {
 import { memoryStorage, RaftService } from 'decoraft/parts';
 import { type DecoraftNode, type NodeOptions, startNode, takeBackup } from 'decoraft/server';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { Counter } from '../../../examples/counter/src/counter.machine.js';
-import { CounterClient } from '../../../examples/counter/src/generated/counter.client.js';
-import '../../../examples/counter/src/generated/operations.js';
-import { KeyValueClient } from '../../../examples/key-value/src/generated/key-value.client.js';
-import '../../../examples/key-value/src/generated/operations.js';
-import { KeyValue } from '../../../examples/key-value/src/key-value.machine.js';
-import { freePeers, until } from '../../support/node-process.js';
+import { Counter } from '../../../../examples/counter/src/counter.machine.js';
+import { CounterClient } from '../../../../examples/counter/src/generated/counter.client.js';
+import '../../../../examples/counter/src/generated/operations.js';
+import { KeyValueClient } from '../../../../examples/key-value/src/generated/key-value.client.js';
+import '../../../../examples/key-value/src/generated/operations.js';
+import { KeyValue } from '../../../../examples/key-value/src/key-value.machine.js';
+import { freePeers, until } from '../../../support/node-process.js';
 
 const IDS = ['a', 'b', 'c'] as const;
 /** Long timeout for a busy computer: calls may wait for an election, or for a member to catch up. */

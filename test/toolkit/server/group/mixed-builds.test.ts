@@ -2,8 +2,8 @@ import { expect, it, onTestFinished, vi } from 'vitest';
 import { CentAccount } from '../../state-machine/entities/cent-account.js';
 import { AccountClient } from '../../state-machine/entities/generated/account.client.js';
 import { Account, CountingAccount } from '../../state-machine/entities/generated/operations.js';
-import { defineRelease } from '../../support/releases.js';
-import { VirtualCluster } from '../../support/virtual-cluster.js';
+import { defineRelease } from '../../../support/releases.js';
+import { VirtualCluster } from '../../../support/virtual-cluster.js';
 
 class NextAccount extends CountingAccount {}
 defineRelease(NextAccount, Account);

@@ -1,7 +1,7 @@
 import { DEFAULT_SETTINGS } from 'decoraft/internal/host';
 import { afterEach, describe, expect, it } from 'vitest';
-import { CounterClient } from '../../../examples/counter/src/generated/counter.client.js';
-import { VirtualCluster } from '../../support/virtual-cluster.js';
+import { CounterClient } from '../../../../examples/counter/src/generated/counter.client.js';
+import { VirtualCluster } from '../../../support/virtual-cluster.js';
 import { CountingNetwork } from './counting-network.js';
 
 const { electionTicks, heartbeatTicks, tickMs } = DEFAULT_SETTINGS;

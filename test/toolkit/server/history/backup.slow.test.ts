@@ -6,10 +6,10 @@ import { GroupBackup } from 'decoraft/internal/features/backup';
 import { durableStorage } from 'decoraft/internal/storage';
 import { restoreBackup } from 'decoraft/server';
 import { expect, it, onTestFinished } from 'vitest';
-import { Counter } from '../../../examples/counter/src/counter.machine.js';
+import { Counter } from '../../../../examples/counter/src/counter.machine.js';
 import { SimulatedDisk } from 'decoraft/internal/storage/simulated';
-import { Bucket } from '../backup/bucket.js';
-import { call } from '../../rigs/swarm/feature.js';
+import { Bucket } from '../../../features/backup/bucket.js';
+import { call } from '../../../rigs/swarm/feature.js';
 import { Note } from './notes.js';
 import { startWorld } from './world.js';
 

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import { Bucket } from '../backup/bucket.js';
-import type { VirtualOptions } from '../../support/virtual-cluster.js';
+import { Bucket } from '../../../features/backup/bucket.js';
+import type { VirtualOptions } from '../../../support/virtual-cluster.js';
 import { startWorld } from './world.js';
 
 const MAX_MS = 8_000;

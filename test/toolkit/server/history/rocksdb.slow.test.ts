@@ -6,8 +6,8 @@ import { noopLogger } from 'decoraft/internal/base';
 import { exportSnapshot } from 'decoraft/internal/storage';
 import { entities, startNode } from 'decoraft/server';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { freePeers } from '../../support/node-process.js';
-import { call } from '../../rigs/swarm/feature.js';
+import { freePeers } from '../../../support/node-process.js';
+import { call } from '../../../rigs/swarm/feature.js';
 import { Note } from './notes.js';
 
 const SECRET = 'zz-12-Secret-Street';

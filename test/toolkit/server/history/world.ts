@@ -2,9 +2,9 @@ import type { HostSettings } from 'decoraft/internal/host';
 import { durableStorage } from 'decoraft/internal/storage';
 import { onTestFinished } from 'vitest';
 import { SimulatedDisk } from 'decoraft/internal/storage/simulated';
-import { parseMetrics } from '../monitoring/promtool.js';
-import { VirtualCluster, type VirtualOptions } from '../../support/virtual-cluster.js';
-import { call } from '../../rigs/swarm/feature.js';
+import { parseMetrics } from '../../../features/monitoring/promtool.js';
+import { VirtualCluster, type VirtualOptions } from '../../../support/virtual-cluster.js';
+import { call } from '../../../rigs/swarm/feature.js';
 import { Note } from './notes.js';
 
 /** Starts three nodes with one note, on simulated disks. `a` leads. */

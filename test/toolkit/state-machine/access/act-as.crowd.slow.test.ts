@@ -3,7 +3,7 @@ import type { NodeDescription } from 'decoraft/internal/node';
 import { encodeValue, type Service } from 'decoraft/internal/rpc';
 import { entities } from 'decoraft/server';
 import { afterEach, describe, expect, it } from 'vitest';
-import { VirtualCluster } from '../../support/virtual-cluster.js';
+import { VirtualCluster } from '../../../support/virtual-cluster.js';
 import { Pouch } from './generated/operations.js';
 import { PouchClient } from './generated/pouch.client.js';
 

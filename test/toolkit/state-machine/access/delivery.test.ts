@@ -5,11 +5,11 @@ import { type Call, decodeEventRecords, machineId } from 'decoraft/internal/prot
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
 import { entities } from 'decoraft/server';
 import { expect, it, vi } from 'vitest';
-import { EventDelivery } from '../../../packages/decoraft/src/toolkit/host/node/event-delivery.js';
-import { WorkScheduler } from '../../../packages/decoraft/src/toolkit/rpc/work-scheduler.js';
-import { createCall, GroupLog } from '../split/group-log.js';
-import { defineUncompiled } from '../../support/releases.js';
-import { FullReplica } from '../../support/replicas.js';
+import { EventDelivery } from '../../../../packages/decoraft/src/toolkit/host/node/event-delivery.js';
+import { WorkScheduler } from '../../../../packages/decoraft/src/toolkit/rpc/work-scheduler.js';
+import { createCall, GroupLog } from '../../../features/split/group-log.js';
+import { defineUncompiled } from '../../../support/releases.js';
+import { FullReplica } from '../../../support/replicas.js';
 import { Dossier, Roster } from './generated/operations.js';
 
 const ADA = { id: 'ada', roles: ['guest'] };

@@ -5,11 +5,11 @@ import { defineOperations } from 'decoraft/internal/state-machine';
 import { createSecret, entities, startNode } from 'decoraft/server';
 import { testMachine } from 'decoraft/testing';
 import { expect, it } from 'vitest';
-import { createCall, GroupLog } from '../split/group-log.js';
-import { freePeers } from '../../support/node-process.js';
-import { defineMigration } from '../../support/releases.js';
-import { MachineProject } from '../../codegen/types/machine-project.js';
-import { FullReplica } from '../../support/replicas.js';
+import { createCall, GroupLog } from '../../../features/split/group-log.js';
+import { freePeers } from '../../../support/node-process.js';
+import { defineMigration } from '../../../support/releases.js';
+import { MachineProject } from '../../../codegen/types/machine-project.js';
+import { FullReplica } from '../../../support/replicas.js';
 
 const principal = { id: 'ada', roles: [] };
 

@@ -2,13 +2,13 @@ import { operationId } from 'decoraft/internal/protocol';
 import type { Cluster, DecoraftError } from 'decoraft/client';
 import type { HostSettings } from 'decoraft/internal/host';
 import { afterEach, describe, expect, it } from 'vitest';
-import { CounterClient } from '../../../examples/counter/src/generated/counter.client.js';
-import { Counter } from '../../../examples/counter/src/counter.machine.js';
+import { CounterClient } from '../../../../examples/counter/src/generated/counter.client.js';
+import { Counter } from '../../../../examples/counter/src/counter.machine.js';
 import { Board } from './message-limits/board.machine.js';
 import { BoardClient } from './message-limits/generated/board.client.js';
 import './message-limits/generated/operations.js';
-import { SourceCounter } from '../../support/source-counter.js';
-import { VirtualCluster, type VirtualOptions } from '../../support/virtual-cluster.js';
+import { SourceCounter } from '../../../support/source-counter.js';
+import { VirtualCluster, type VirtualOptions } from '../../../support/virtual-cluster.js';
 
 const MEBIBYTE = 1_048_576;
 const IDS = ['a', 'b', 'c'];

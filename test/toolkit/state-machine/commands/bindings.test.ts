@@ -2,8 +2,8 @@ import { callFunction, openChannel } from 'decoraft/internal/rpc';
 import { CALL_METADATA, IS_LEADER } from 'decoraft';
 import { createFunctionService } from 'decoraft/server';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { CounterClient } from '../../../examples/counter/src/generated/counter.client.js';
-import { VirtualCluster } from '../../support/virtual-cluster.js';
+import { CounterClient } from '../../../../examples/counter/src/generated/counter.client.js';
+import { VirtualCluster } from '../../../support/virtual-cluster.js';
 
 const IDS = ['a', 'b', 'c'] as const;
 type EventsByNode = Record<(typeof IDS)[number], unknown[]>;

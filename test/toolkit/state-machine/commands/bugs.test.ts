@@ -5,9 +5,9 @@ import { type Bug, defineOperations, readStack } from 'decoraft/internal/state-m
 import { entities } from 'decoraft/server';
 import { testMachine } from 'decoraft/testing';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { defineMigration, listVersions } from '../../support/releases.js';
-import { FullReplica } from '../../support/replicas.js';
-import { VirtualCluster } from '../../support/virtual-cluster.js';
+import { defineMigration, listVersions } from '../../../support/releases.js';
+import { FullReplica } from '../../../support/replicas.js';
+import { VirtualCluster } from '../../../support/virtual-cluster.js';
 import { readLast } from './bugs/faulty.machine.js';
 import { FaultyFlowClient } from './bugs/generated/faulty-flow.client.js';
 import { FaultyClient } from './bugs/generated/faulty.client.js';

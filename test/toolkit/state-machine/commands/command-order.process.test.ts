@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { ProcessCluster } from '../../support/process-cluster.js';
+import { ProcessCluster } from '../../../support/process-cluster.js';
 
 let cluster: ProcessCluster;
 

@@ -2,12 +2,12 @@ import { connect, DecoraftError, type RejectedError } from 'decoraft/client';
 import { type Logger, startNode } from 'decoraft/server';
 import { testMachine } from 'decoraft/testing';
 import { afterEach, describe, expect, expectTypeOf, test } from 'vitest';
-import { freePeers } from '../../support/node-process.js';
+import { freePeers } from '../../../support/node-process.js';
 import { BoxOfficeClient, isBoxOfficeError } from './declared-errors/generated/box-office.client.js';
 import { isSeatsError, SeatsClient, type SeatsErrors } from './declared-errors/generated/seats.client.js';
 import { BoxOffice } from './declared-errors/generated/operations.js';
 import { Seats } from './declared-errors/seats.machine.js';
-import { closeAll, later } from '../../support/later.js';
+import { closeAll, later } from '../../../support/later.js';
 
 afterEach(closeAll);
 

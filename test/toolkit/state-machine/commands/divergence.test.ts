@@ -1,7 +1,7 @@
 import type { DivergenceFound } from 'decoraft/internal/state-machine';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { CounterClient } from '../../../examples/counter/src/generated/counter.client.js';
-import { VirtualCluster } from '../../support/virtual-cluster.js';
+import { CounterClient } from '../../../../examples/counter/src/generated/counter.client.js';
+import { VirtualCluster } from '../../../support/virtual-cluster.js';
 
 const IDS = ['a', 'b', 'c'] as const;
 const EVERY = 20;

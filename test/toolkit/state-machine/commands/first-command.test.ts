@@ -1,7 +1,7 @@
 import { describe, expect, it, onTestFinished } from 'vitest';
 import type { Dialer } from 'decoraft/internal/rpc';
-import { CounterClient } from '../../../examples/counter/src/generated/counter.client.js';
-import { VirtualCluster } from '../../support/virtual-cluster.js';
+import { CounterClient } from '../../../../examples/counter/src/generated/counter.client.js';
+import { VirtualCluster } from '../../../support/virtual-cluster.js';
 
 const ROUND_TRIP_MS = 200;
 

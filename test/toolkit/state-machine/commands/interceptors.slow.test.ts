@@ -12,11 +12,11 @@ import {
   withContext,
 } from 'decoraft/server';
 import { afterEach, describe, expect, it } from 'vitest';
-import { Counter } from '../../../examples/counter/src/counter.machine.js';
-import { CounterClient } from '../../../examples/counter/src/generated/counter.client.js';
-import '../../../examples/counter/src/generated/operations.js';
-import { freePeers, until } from '../../support/node-process.js';
-import { closeAll, later } from '../../support/later.js';
+import { Counter } from '../../../../examples/counter/src/counter.machine.js';
+import { CounterClient } from '../../../../examples/counter/src/generated/counter.client.js';
+import '../../../../examples/counter/src/generated/operations.js';
+import { freePeers, until } from '../../../support/node-process.js';
+import { closeAll, later } from '../../../support/later.js';
 
 afterEach(closeAll);
 

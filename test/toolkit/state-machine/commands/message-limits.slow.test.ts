@@ -6,7 +6,7 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { Board } from './message-limits/board.machine.js';
 import { BoardClient } from './message-limits/generated/board.client.js';
 import './message-limits/generated/operations.js';
-import { VirtualCluster } from '../../support/virtual-cluster.js';
+import { VirtualCluster } from '../../../support/virtual-cluster.js';
 
 const MEBIBYTE = 1_048_576;
 const IDS = ['a', 'b', 'c'] as const;

@@ -5,9 +5,9 @@ import { getOperations } from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
 import { testMachine } from 'decoraft/testing';
 import { expect, it, onTestFinished } from 'vitest';
-import { buildProgram, deploy } from '../../project/deployment.js';
-import { Project } from '../../project/project.js';
-import { VirtualCluster } from '../../support/virtual-cluster.js';
+import { buildProgram, deploy } from '../../../project/deployment.js';
+import { Project } from '../../../project/project.js';
+import { VirtualCluster } from '../../../support/virtual-cluster.js';
 
 it.each(['snapshot', 'restore', 'restored'])('a class that relies on the hook %s() is refused', (hook) => {
   class Base extends StateMachine {

@@ -2,7 +2,7 @@ import { DecoraftError } from 'decoraft/client';
 import { type ErrorCode, NEXT_STEP } from 'decoraft/internal/base';
 import { entities } from 'decoraft/server';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { VirtualCluster } from '../../support/virtual-cluster.js';
+import { VirtualCluster } from '../../../support/virtual-cluster.js';
 import { Room, Slot } from './plain-message/generated/operations.js';
 import { RoomClient } from './plain-message/generated/room.client.js';
 

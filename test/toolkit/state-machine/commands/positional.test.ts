@@ -12,8 +12,8 @@ import { defineOperations } from 'decoraft/generated/server';
 import { type Cluster, connect, DecoraftError } from 'decoraft/client';
 import { startNode } from 'decoraft/server';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { freePeers } from '../../support/node-process.js';
-import { closeAll, later } from '../../support/later.js';
+import { freePeers } from '../../../support/node-process.js';
+import { closeAll, later } from '../../../support/later.js';
 
 const number: Schema = { kind: 'number' };
 const string: Schema = { kind: 'string' };

@@ -4,7 +4,7 @@ import { startNode } from 'decoraft/server';
 import fc from 'fast-check';
 import { inspect, isDeepStrictEqual } from 'node:util';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { freePeers } from '../../support/node-process.js';
+import { freePeers } from '../../../support/node-process.js';
 import { getArbitrary, getArgumentsArbitrary } from './round-trip/arbitraries.js';
 import {
   type Echo,
@@ -15,7 +15,7 @@ import {
   PUBLISH,
   PUBLISH_OPERATION,
 } from './round-trip/echo-machines.js';
-import { closeAll, later } from '../../support/later.js';
+import { closeAll, later } from '../../../support/later.js';
 import { makeInvalid } from './round-trip/invalid-values.js';
 
 /** Calls of each operation, valid and invalid ones. */

@@ -18,9 +18,9 @@ import fc from 'fast-check';
 import { deepStrictEqual } from 'node:assert';
 import { CacheBudget } from 'decoraft/internal/state-machine';
 import { describe, expect, it } from 'vitest';
-import { ActiveReplica } from '../../support/active-replica.js';
-import { emptyCaches } from '../../support/caches.js';
-import { scaled, seeds } from '../../support/seeds.js';
+import { ActiveReplica } from '../../../support/active-replica.js';
+import { emptyCaches } from '../../../support/caches.js';
+import { scaled, seeds } from '../../../support/seeds.js';
 import { RandomSteps } from './transactions/random-steps.js';
 
 type Script = (self: Box) => unknown;

@@ -2,7 +2,7 @@ import { Queues } from '@decoraft/collections';
 import { entities } from 'decoraft/server';
 import { testMachine } from 'decoraft/testing';
 import { beforeEach, describe, expect, it } from 'vitest';
-import { emptyCaches } from '../../support/caches.js';
+import { emptyCaches } from '../../../support/caches.js';
 import { Room } from './generated/operations.js';
 
 describe.each(['sleep', 'stay awake'])('entities that %s', (state) => {

@@ -8,8 +8,8 @@ import { cp, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { beforeAll, expect, it } from 'vitest';
-import { freePeers } from '../../support/node-process.js';
-import { startTunedNode } from '../../support/tuned-node.js';
+import { freePeers } from '../../../support/node-process.js';
+import { startTunedNode } from '../../../support/tuned-node.js';
 import { Room } from './generated/operations.js';
 import { RoomClient } from './generated/room.client.js';
 

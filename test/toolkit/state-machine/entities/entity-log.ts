@@ -11,9 +11,9 @@ import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
 import { type Applied, CacheBudget, type Replica } from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
 import { expect } from 'vitest';
-import { createCall } from '../split/group-log.js';
-import { listVersions } from '../../support/releases.js';
-import { FullReplica } from '../../support/replicas.js';
+import { createCall } from '../../../features/split/group-log.js';
+import { listVersions } from '../../../support/releases.js';
+import { FullReplica } from '../../../support/replicas.js';
 
 const ID = machineId('things');
 const CODEC = { encode: encodeValue, decode: decodeValue };

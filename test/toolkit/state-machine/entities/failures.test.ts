@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { defineMigration } from '../../support/releases.js';
+import { defineMigration } from '../../../support/releases.js';
 import { EntityLog } from './entity-log.js';
 import { Seat } from './generated/operations.js';
 

@@ -1,7 +1,7 @@
 import { CacheBudget } from 'decoraft/internal/state-machine';
 import { startNode } from 'decoraft/server';
 import { expect, it } from 'vitest';
-import { defineMigration } from '../../support/releases.js';
+import { defineMigration } from '../../../support/releases.js';
 import { EntityLog } from './entity-log.js';
 import { Canvas, LargeCanvas } from './generated/operations.js';
 

@@ -6,8 +6,8 @@ import { mkdtemp, readdir, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { beforeEach, expect, it, onTestFinished, vi } from 'vitest';
-import { findKeys } from '../split/support.js';
-import { freePeers } from '../../support/node-process.js';
+import { findKeys } from '../../../features/split/support.js';
+import { freePeers } from '../../../support/node-process.js';
 import { RoomClient } from './generated/room.client.js';
 import { Room } from './generated/operations.js';
 

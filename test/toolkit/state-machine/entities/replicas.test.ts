@@ -2,8 +2,8 @@ import type { StateMachine } from 'decoraft';
 import { entities } from 'decoraft/server';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { MachineLog, Refused } from '../../../packages/collections/test/support/machine-log.js';
-import { scaled } from '../../support/seeds.js';
+import { MachineLog, Refused } from '../../../../packages/collections/test/support/machine-log.js';
+import { scaled } from '../../../support/seeds.js';
 import { CentAccount } from './cent-account.js';
 import { Account, Room } from './generated/operations.js';
 

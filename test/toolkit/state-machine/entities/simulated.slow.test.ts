@@ -1,8 +1,8 @@
 import { entities } from 'decoraft/server';
 import { simulateWith } from 'decoraft/internal/testing';
 import { expect, it } from 'vitest';
-import { defineRelease } from '../../support/releases.js';
-import { seeds } from '../../support/seeds.js';
+import { defineRelease } from '../../../support/releases.js';
+import { seeds } from '../../../support/seeds.js';
 import { CentAccount } from './cent-account.js';
 import { AccountClient } from './generated/account.client.js';
 import { Account, CountingAccount } from './generated/operations.js';

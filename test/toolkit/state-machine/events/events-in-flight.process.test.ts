@@ -1,8 +1,8 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { until } from '../../support/node-process.js';
-import { ProcessCluster } from '../../support/process-cluster.js';
+import { until } from '../../../support/node-process.js';
+import { ProcessCluster } from '../../../support/process-cluster.js';
 
 /** Each command publishes one event to every subscriber, which multiplies the events by a hundred. */
 const COMMANDS = Number(process.env['EVENTS_IN_FLIGHT_COMMANDS'] ?? 1_000);

@@ -1,7 +1,7 @@
 import { Queues } from '@decoraft/collections';
 import { type FailedItem, Queue } from '@decoraft/collections/client';
 import { expect, it, onTestFinished } from 'vitest';
-import { VirtualCluster } from '../../support/virtual-cluster.js';
+import { VirtualCluster } from '../../../support/virtual-cluster.js';
 
 async function start() {
   const cluster = await VirtualCluster.start({}, { machines: () => ({ queues: new Queues() }) });

@@ -3,10 +3,10 @@ import { noopLogger, seededRandom, sleep } from 'decoraft/internal/base';
 import { DEFAULT_WINDOW } from 'decoraft/internal/client';
 import { ChannelPool, type Dialer, type Frame, splitFrames } from 'decoraft/internal/rpc';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { CounterClient } from '../../../examples/counter/src/generated/counter.client.js';
+import { CounterClient } from '../../../../examples/counter/src/generated/counter.client.js';
 import { GreeterClient } from '../../service/generated/greeter.client.js';
 import { Greeter } from '../../service/generated/operations.js';
-import { VirtualCluster } from '../../support/virtual-cluster.js';
+import { VirtualCluster } from '../../../support/virtual-cluster.js';
 
 type Swallows = (kind: Frame['kind']) => boolean;
 

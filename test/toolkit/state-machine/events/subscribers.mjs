@@ -4,7 +4,7 @@
  * message to its parent when all have subscribed and, on request, their progress.
  */
 import { connect } from 'decoraft/client';
-import { KeyValueClient } from '../../../examples/key-value/dist/generated/key-value.client.js';
+import { KeyValueClient } from '../../../../examples/key-value/dist/generated/key-value.client.js';
 
 const CONNECTING = 20;
 const [addresses, count, key] = process.argv.slice(2);

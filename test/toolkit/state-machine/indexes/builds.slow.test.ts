@@ -10,7 +10,7 @@ import {
 import { decodeValue } from 'decoraft/internal/rpc';
 import { describe, expect, it } from 'vitest';
 import { EntityLog } from '../entities/entity-log.js';
-import { defineMigration, defineRelease, toRollback } from '../../support/releases.js';
+import { defineMigration, defineRelease, toRollback } from '../../../support/releases.js';
 import { Inverted, PLAIN, Ranked, Score } from './scores.js';
 
 const ALL = { limit: 1_000 };

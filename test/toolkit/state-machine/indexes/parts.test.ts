@@ -6,14 +6,14 @@ import { DEFAULT_QUOTAS } from 'decoraft/internal/rpc/server';
 import type { Replica } from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
 import { describe, expect, it, vi } from 'vitest';
-import { createErasure } from '../../rigs/swarm/features/erasures.js';
-import { createCall, GroupLog } from '../split/group-log.js';
-import { count, findKeys, MOVES } from '../split/support.js';
+import { createErasure } from '../../../rigs/swarm/features/erasures.js';
+import { createCall, GroupLog } from '../../../features/split/group-log.js';
+import { count, findKeys, MOVES } from '../../../features/split/support.js';
 import { Order } from './generated/operations.js';
 import { Inverted, Ranked, type Score } from './scores.js';
 import { listEntities, readAll } from './support.js';
-import { defineMigration, defineRelease, toRollback } from '../../support/releases.js';
-import { FullReplica } from '../../support/replicas.js';
+import { defineMigration, defineRelease, toRollback } from '../../../support/releases.js';
+import { FullReplica } from '../../../support/replicas.js';
 
 function createLog(type: new () => StateMachine, parent?: GroupLog): GroupLog {
   const replica = new FullReplica({ encode: encodeValue, decode: decodeValue });

@@ -2,7 +2,7 @@
 import { cmd, index, qry, StateMachine } from 'decoraft';
 import { defineOperations } from 'decoraft/generated/server';
 import { type IndexQuery, MachineClient } from 'decoraft/generated/client';
-import { defineRelease } from '../../support/releases.js';
+import { defineRelease } from '../../../support/releases.js';
 
 export const PLAIN = 'machine Score\ncmd add(points: number): void\ncmd clear(): void\nqry total(): number\n';
 export const RANKED = `${PLAIN}qry ranking($range: { after?: string; through?: string; reverse?: boolean; limit: number }): unknown\n`;

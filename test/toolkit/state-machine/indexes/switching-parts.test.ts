@@ -1,7 +1,7 @@
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
 import { entities } from 'decoraft/server';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { MOVES, SplitCluster, STAYS } from '../split/support.js';
+import { MOVES, SplitCluster, STAYS } from '../../../features/split/support.js';
 import { Ranked, ScoreClient } from './scores.js';
 import { listEntities } from './support.js';
 

@@ -1,4 +1,4 @@
-import { defineMigration } from '../../support/releases.js';
+import { defineMigration } from '../../../support/releases.js';
 import * as generated from './generated/operations.js';
 
 /** Cannot migrate a box with the note `stuck`. */

@@ -12,9 +12,9 @@ import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
 import { type Applied, CacheBudget, type Replica } from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
 import { expect } from 'vitest';
-import { createCall } from '../split/group-log.js';
-import { listVersions } from '../../support/releases.js';
-import { FullReplica, toEntry } from '../../support/replicas.js';
+import { createCall } from '../../../features/split/group-log.js';
+import { listVersions } from '../../../support/releases.js';
+import { FullReplica, toEntry } from '../../../support/replicas.js';
 import { Box } from './generated/operations.js';
 import { NewBox } from './new-box.js';
 

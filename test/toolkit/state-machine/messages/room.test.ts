@@ -10,8 +10,8 @@ import { DEFAULT_QUOTAS } from 'decoraft/internal/rpc/server';
 import type { Replica } from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
 import { describe, expect, it } from 'vitest';
-import { FullReplica } from '../../support/replicas.js';
-import { createCall, GroupLog } from '../split/group-log.js';
+import { FullReplica } from '../../../support/replicas.js';
+import { createCall, GroupLog } from '../../../features/split/group-log.js';
 import { Depot } from './generated/operations.js';
 
 const DEPOTS = machineId('depots');

@@ -1,8 +1,8 @@
 import { cmd } from 'decoraft';
 import { entities } from 'decoraft/server';
 import { afterEach, expect, it } from 'vitest';
-import { MOVES, SplitCluster, STAYS } from '../split/support.js';
-import { defineRelease } from '../../support/releases.js';
+import { MOVES, SplitCluster, STAYS } from '../../../features/split/support.js';
+import { defineRelease } from '../../../support/releases.js';
 import { BoxClient } from './generated/box.client.js';
 import { Box } from './generated/operations.js';
 import { NewBox } from './new-box.js';

@@ -5,9 +5,9 @@ import { defineOperations } from 'decoraft/generated/server';
 import { entities } from 'decoraft/server';
 import { expect, it, onTestFinished } from 'vitest';
 import { Ranked, Score, ScoreClient } from '../indexes/scores.js';
-import { defineRelease, joinRelease } from '../../support/releases.js';
-import { collect } from '../../support/streams.js';
-import { VirtualCluster } from '../../support/virtual-cluster.js';
+import { defineRelease, joinRelease } from '../../../support/releases.js';
+import { collect } from '../../../support/streams.js';
+import { VirtualCluster } from '../../../support/virtual-cluster.js';
 import { createReplica, SharedLog, view } from './support.js';
 
 const findBest = () => ref.asSystem(Ranked, 'scores').ranking({ limit: 1, reverse: true }).items[0]?.entity;

@@ -2,9 +2,9 @@
 import type { LiveQuery } from 'decoraft/client';
 import { localProject } from 'decoraft/internal/project';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { buildProgram, deploy, type Program } from '../../project/deployment.js';
-import { Project } from '../../project/project.js';
-import { VirtualCluster } from '../../support/virtual-cluster.js';
+import { buildProgram, deploy, type Program } from '../../../project/deployment.js';
+import { Project } from '../../../project/project.js';
+import { VirtualCluster } from '../../../support/virtual-cluster.js';
 import { createReplica, SharedLog, view } from './support.js';
 
 const project = new Project({

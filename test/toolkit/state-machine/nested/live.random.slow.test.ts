@@ -7,15 +7,15 @@ import { CacheBudget, planRollback, type Replica } from 'decoraft/internal/state
 import { choose } from 'decoraft/internal/testing';
 import { entities } from 'decoraft/server';
 import { expect, it } from 'vitest';
-import { getCode } from '../../rigs/swarm/deployments.js';
-import { planRepair } from '../../rigs/swarm/links/linked-repairs.js';
-import { Audience, describeOutcome, listArguments } from '../../rigs/swarm/live/audience.js';
-import * as first from '../../rigs/swarm/live/generated/operations.js';
-import * as second from '../../rigs/swarm/live/release-2/generated/operations.js';
-import { Scenario } from '../../rigs/swarm/live/scenario.js';
-import { interruptAt } from '../../support/interrupt.js';
-import { SEED, seeds } from '../../support/seeds.js';
-import { createErasure } from '../../rigs/swarm/features/erasures.js';
+import { getCode } from '../../../rigs/swarm/deployments.js';
+import { planRepair } from '../../../rigs/swarm/links/linked-repairs.js';
+import { Audience, describeOutcome, listArguments } from '../../../rigs/swarm/live/audience.js';
+import * as first from '../../../rigs/swarm/live/generated/operations.js';
+import * as second from '../../../rigs/swarm/live/release-2/generated/operations.js';
+import { Scenario } from '../../../rigs/swarm/live/scenario.js';
+import { interruptAt } from '../../../support/interrupt.js';
+import { SEED, seeds } from '../../../support/seeds.js';
+import { createErasure } from '../../../rigs/swarm/features/erasures.js';
 import { createReplica, lowerLimits, SharedLog } from './support.js';
 
 type Build = Record<'Board' | 'Card' | 'LooseCard', new () => StateMachine>;

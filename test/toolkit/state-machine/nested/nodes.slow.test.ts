@@ -1,10 +1,10 @@
 /** Nested calls and unique indexes on three nodes with sockets, tokens and the HTTP API. */
 import { renamed, startNode } from 'decoraft/server';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { createRequest, readReply } from '../../http/support.js';
+import { createRequest, readReply } from '../../../features/http/support.js';
 import { PATIENT, POLL, SecureCluster } from '../../rpc/security/secure-cluster.js';
-import { freePeers } from '../../support/node-process.js';
-import { collect } from '../../support/streams.js';
+import { freePeers } from '../../../support/node-process.js';
+import { collect } from '../../../support/streams.js';
 import { MemberClient } from './generated/member.client.js';
 import { PurseClient } from './generated/purse.client.js';
 import { SheetClient } from './generated/sheet.client.js';

@@ -11,7 +11,7 @@ import { CacheBudget, type Replica } from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { seeds } from '../../support/seeds.js';
+import { seeds } from '../../../support/seeds.js';
 import type { Kind, Step } from './cell.machine.js';
 import { Model } from './cell-model.js';
 import { Cell } from './generated/operations.js';

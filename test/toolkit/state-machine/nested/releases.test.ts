@@ -1,8 +1,8 @@
 /** A caller and its receiver must stay in one group. */
 import { entities } from 'decoraft/server';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { GroupLog } from '../split/group-log.js';
-import { SplitCluster } from '../split/support.js';
+import { GroupLog } from '../../../features/split/group-log.js';
+import { SplitCluster } from '../../../features/split/support.js';
 import { Member, Purse } from './generated/operations.js';
 
 describe('a split', () => {

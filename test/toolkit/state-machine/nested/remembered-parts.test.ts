@@ -4,9 +4,9 @@ import { machineId } from 'decoraft/internal/protocol';
 import { defineOperations, getSources } from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
 import { describe, expect, it, vi } from 'vitest';
-import { MEMBERS } from '../../rigs/swarm/live/card.machine.js';
-import { Card } from '../../rigs/swarm/live/generated/operations.js';
-import { Card as ClosedCard } from '../../rigs/swarm/live/release-3/generated/operations.js';
+import { MEMBERS } from '../../../rigs/swarm/live/card.machine.js';
+import { Card } from '../../../rigs/swarm/live/generated/operations.js';
+import { Card as ClosedCard } from '../../../rigs/swarm/live/release-3/generated/operations.js';
 import { createReplica, lowerLimits, SharedLog, view } from './support.js';
 
 type Script = (self: Probe, argument?: unknown) => unknown;

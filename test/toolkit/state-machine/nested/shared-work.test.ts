@@ -2,7 +2,7 @@ import { machineId } from 'decoraft/internal/protocol';
 import { CacheBudget } from 'decoraft/internal/rows';
 import { entities } from 'decoraft/server';
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { defineUncompiled } from '../../support/releases.js';
+import { defineUncompiled } from '../../../support/releases.js';
 import * as generated from './generated/operations.js';
 import { createReplica, SharedLog, view } from './support.js';
 

@@ -11,8 +11,8 @@ import {
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
 import type { LogEntry, Replica, ReplicaOptions } from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
-import { FullReplica } from '../../support/replicas.js';
-import { createCall } from '../split/group-log.js';
+import { FullReplica } from '../../../support/replicas.js';
+import { createCall } from '../../../features/split/group-log.js';
 import { Member, Office, Purse, Sheet, Team } from './generated/operations.js';
 
 export const createEntities = () => ({

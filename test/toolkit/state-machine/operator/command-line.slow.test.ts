@@ -4,11 +4,11 @@ import { join } from 'node:path';
 import { PAUSE_SERVICE, PauseServiceClient } from 'decoraft/features/pauses';
 import { Pauses } from 'decoraft/internal/features/pauses';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
-import { Workspace } from '../../../packages/cli/test/command.js';
+import { Workspace } from '../../../../packages/cli/test/command.js';
 import { BoxClient } from '../messages/generated/box.client.js';
 import { Box } from '../messages/generated/operations.js';
 import { PATIENT, POLL, SecureCluster } from '../../rpc/security/secure-cluster.js';
-import { MOVES, STAYS } from '../split/support.js';
+import { MOVES, STAYS } from '../../../features/split/support.js';
 import { Tab } from './generated/operations.js';
 
 const createCode = () => ({ machines: { boxes: entities(Box), bar: new Tab() }, placement: {} });

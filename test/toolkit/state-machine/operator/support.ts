@@ -1,8 +1,8 @@
 import { cmd } from 'decoraft';
 import { PAUSE_SERVICE, PauseServiceClient } from 'decoraft/internal/features/pauses';
 import { Box } from '../messages/generated/operations.js';
-import type { SplitCluster } from '../split/support.js';
-import { defineRelease } from '../../support/releases.js';
+import type { SplitCluster } from '../../../features/split/support.js';
+import { defineRelease } from '../../../support/releases.js';
 
 /** Its notes show which release has run. */
 export class OldBox extends Box {

@@ -2,7 +2,7 @@ import { entities } from 'decoraft/server';
 import { afterEach, expect, it } from 'vitest';
 import { BoxClient } from '../messages/generated/box.client.js';
 import type { Box } from '../messages/generated/operations.js';
-import { MOVES, SplitCluster, STAYS } from '../split/support.js';
+import { MOVES, SplitCluster, STAYS } from '../../../features/split/support.js';
 import { CorrectedBox, OldBox, setPaused } from './support.js';
 
 let cluster: SplitCluster;

@@ -2,8 +2,8 @@
 import { toEditCall } from 'decoraft/internal/protocol';
 import { createToken, entities } from 'decoraft/server';
 import { expect, it } from 'vitest';
-import { createRequest, readReply } from '../../http/support.js';
-import { decoraft, secret, startCluster, useWorkspace, workspace } from '../../replay/dump/support.js';
+import { createRequest, readReply } from '../../../features/http/support.js';
+import { decoraft, secret, startCluster, useWorkspace, workspace } from '../../../features/dump/support.js';
 import { MeetingClient } from './generated/meeting.client.js';
 import { Meeting } from './generated/operations.js';
 

@@ -5,13 +5,13 @@ import { machineId } from 'decoraft/internal/protocol';
 import { openSource } from 'decoraft/internal/features/replay';
 import { entities, startNode } from 'decoraft/server';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { Workspace } from '../../../packages/cli/test/command.js';
-import { Account } from '../repair/linked-accounts.js';
-import { MOVES, STAYS } from '../split/support.js';
-import { freePeers, until } from '../../support/node-process.js';
-import { linkTo } from '../../support/declarations.js';
-import { defineRelease } from '../../support/releases.js';
-import { call } from '../../rigs/swarm/feature.js';
+import { Workspace } from '../../../../packages/cli/test/command.js';
+import { Account } from '../../../features/repair/linked-accounts.js';
+import { MOVES, STAYS } from '../../../features/split/support.js';
+import { freePeers, until } from '../../../support/node-process.js';
+import { linkTo } from '../../../support/declarations.js';
+import { defineRelease } from '../../../support/releases.js';
+import { call } from '../../../rigs/swarm/feature.js';
 
 /** The account whose key is the partition collects its fees. */
 class FairAccount extends Account {

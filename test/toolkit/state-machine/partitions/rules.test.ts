@@ -5,9 +5,9 @@ import { planRollback } from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
 import { describe, expect, it } from 'vitest';
 import { createReplica, SharedLog, toCall } from '../nested/support.js';
-import { GroupLog } from '../split/group-log.js';
-import { count, MOVES, STAYS } from '../split/support.js';
-import { defineRelease } from '../../support/releases.js';
+import { GroupLog } from '../../../features/split/group-log.js';
+import { count, MOVES, STAYS } from '../../../features/split/support.js';
+import { defineRelease } from '../../../support/releases.js';
 import { Firm, Memo, Till } from './generated/operations.js';
 import { createMachines, findTills } from './support.js';
 

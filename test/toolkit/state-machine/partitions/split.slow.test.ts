@@ -2,9 +2,9 @@
 import { createDeferred } from 'decoraft/internal/base';
 import { toEditCall } from 'decoraft/internal/protocol';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import { createRequest, EventReader, STREAM } from '../../http/support.js';
+import { createRequest, EventReader, STREAM } from '../../../features/http/support.js';
 import { toCall, toUser } from '../nested/support.js';
-import { count, findKeys, SplitCluster } from '../split/support.js';
+import { count, findKeys, SplitCluster } from '../../../features/split/support.js';
 import { FirmClient } from './generated/firm.client.js';
 import { MemoClient } from './generated/memo.client.js';
 import { TillClient } from './generated/till.client.js';

@@ -1,6 +1,6 @@
 import { getSlot, SLOT_COUNT } from 'decoraft/internal/protocol';
 import { entities } from 'decoraft/server';
-import { count } from '../split/support.js';
+import { count } from '../../../features/split/support.js';
 import { Firm, Memo, Till } from './generated/operations.js';
 
 export const createMachines = () => ({ firms: entities(Firm), tills: entities(Till), memos: entities(Memo) });

@@ -2,9 +2,9 @@ import { connect } from 'decoraft/client';
 import { noopLogger } from 'decoraft/internal/base';
 import { entities, startNode } from 'decoraft/server';
 import { afterEach, expect, it } from 'vitest';
-import { run } from '../../../packages/cli/src/run.js';
-import { closeAll, later } from '../../support/later.js';
-import { freePeers } from '../../support/node-process.js';
+import { run } from '../../../../packages/cli/src/run.js';
+import { closeAll, later } from '../../../support/later.js';
+import { freePeers } from '../../../support/node-process.js';
 import { FolderClient } from './generated/folder.client.js';
 import { Folder } from './generated/operations.js';
 

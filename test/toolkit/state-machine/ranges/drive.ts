@@ -4,8 +4,8 @@ import { machineId, type MessageSelection, operationId, OPERATOR_MACHINE } from 
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
 import type { Replica } from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
-import { FullReplica, toEntry } from '../../support/replicas.js';
-import { createCall, GroupLog } from '../split/group-log.js';
+import { FullReplica, toEntry } from '../../../support/replicas.js';
+import { createCall, GroupLog } from '../../../features/split/group-log.js';
 import type { Folder } from './generated/operations.js';
 import { FirstFolder } from './releases.js';
 

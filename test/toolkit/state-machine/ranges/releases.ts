@@ -1,4 +1,4 @@
-import { defineRelease } from '../../support/releases.js';
+import { defineRelease } from '../../../support/releases.js';
 import { Folder } from './generated/operations.js';
 
 export class FirstFolder extends Folder {}

@@ -1,8 +1,8 @@
 /** Mistakes that the generator accepts, in a released project on a node in production. */
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest';
-import { buildProgram, createLibrary, deploy, type Program } from '../../project/deployment.js';
-import { Project } from '../../project/project.js';
-import { VirtualCluster } from '../../support/virtual-cluster.js';
+import { buildProgram, createLibrary, deploy, type Program } from '../../../project/deployment.js';
+import { Project } from '../../../project/project.js';
+import { VirtualCluster } from '../../../support/virtual-cluster.js';
 
 const TOOLS = createLibrary(
   'tools',

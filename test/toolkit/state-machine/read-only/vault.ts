@@ -1,7 +1,7 @@
 import { type AccessRule, cmd, event, index, qry, ref, StateMachine, sub, table } from 'decoraft';
 import { defineOperations } from 'decoraft/internal/state-machine';
-import { addDeclarations, linkTo } from '../../support/declarations.js';
-import { defineRelease } from '../../support/releases.js';
+import { addDeclarations, linkTo } from '../../../support/declarations.js';
+import { defineRelease } from '../../../support/releases.js';
 import { ATTEMPTS, createShelves, type Shelves } from './attempts.js';
 
 /** The attempts on the instance itself, by the action that their errors name. */

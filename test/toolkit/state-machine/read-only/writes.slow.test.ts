@@ -3,7 +3,7 @@ import type { CheckAccess } from 'decoraft/internal/base';
 import { entities } from 'decoraft/server';
 import lodash from 'lodash';
 import { describe, expect, it } from 'vitest';
-import { scaled } from '../../support/seeds.js';
+import { scaled } from '../../../support/seeds.js';
 import { createReplica, SharedLog, toCall, toUser, unwrap } from '../nested/support.js';
 import { ATTEMPTS } from './attempts.js';
 import { KeyedVault, OWN_ATTEMPTS, PrivateVault, Vault } from './vault.js';

@@ -5,9 +5,9 @@ import { machineId } from 'decoraft/internal/protocol';
 import { startNode } from 'decoraft/server';
 import { readFileSync } from 'node:fs';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { Project } from '../../project/project.js';
+import { Project } from '../../../project/project.js';
 import { PATIENT, POLL } from '../../rpc/security/secure-cluster.js';
-import { freePeers } from '../../support/node-process.js';
+import { freePeers } from '../../../support/node-process.js';
 
 const KEYS = `import { cmd, event, index, Secret, StateMachine, sub, table } from 'decoraft';
 type Token = Secret;
@@ -44,7 +44,7 @@ it(
   'the releases in the guide turn a string into a secret, and serve the old client',
   { tags: 'long' },
   async () => {
-    const page = readFileSync(new URL('../../../docs/guide/secrets.md', import.meta.url), 'utf8');
+    const page = readFileSync(new URL('../../../../docs/guide/secrets.md', import.meta.url), 'utf8');
     const project = new Project({ 'integration.machine.ts': '', 'program.ts': PROGRAM });
     onTestFinished(() => project.remove());
     const programs: Program[] = [];

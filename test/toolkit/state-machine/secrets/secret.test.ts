@@ -6,9 +6,9 @@ import { entities } from 'decoraft/server';
 import { testMachine } from 'decoraft/testing';
 import { inspect } from 'node:util';
 import { describe, expect, it } from 'vitest';
-import { decodeState } from '../../../packages/decoraft/src/toolkit/state-machine/fields/decoder.js';
-import { encodeState } from '../../../packages/decoraft/src/toolkit/state-machine/fields/encoder.js';
-import { weighState } from '../../../packages/decoraft/src/toolkit/state-machine/fields/memory.js';
+import { decodeState } from '../../../../packages/decoraft/src/toolkit/state-machine/fields/decoder.js';
+import { encodeState } from '../../../../packages/decoraft/src/toolkit/state-machine/fields/encoder.js';
+import { weighState } from '../../../../packages/decoraft/src/toolkit/state-machine/fields/memory.js';
 import { CardWallet } from './generated/operations.js';
 
 const TEXT = '4242 "4242"';

@@ -1,6 +1,6 @@
 import { cmd, event, index, qry, Secret, StateMachine, sub, table } from 'decoraft';
 import { signal, type Steps, Workflow, workflow } from 'decoraft/workflows';
-import { causeBug } from '../../support/bug.js';
+import { causeBug } from '../../../support/bug.js';
 import { z } from 'zod';
 import type { Issuer } from './issuer.service.js';
 

@@ -7,8 +7,8 @@ import {
   DecoraftError,
 } from 'decoraft/client';
 import { afterEach, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
-import { CounterClient } from '../../../examples/counter/src/generated/counter.client.js';
-import { VirtualCluster } from '../../support/virtual-cluster.js';
+import { CounterClient } from '../../../../examples/counter/src/generated/counter.client.js';
+import { VirtualCluster } from '../../../support/virtual-cluster.js';
 
 let cluster: VirtualCluster;
 

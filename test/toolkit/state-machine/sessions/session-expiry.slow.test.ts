@@ -1,8 +1,8 @@
 import type { Cluster, DecoraftError } from 'decoraft/client';
 import { DEFAULT_WINDOW } from 'decoraft/internal/client';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { CounterClient } from '../../../examples/counter/src/generated/counter.client.js';
-import { VirtualCluster } from '../../support/virtual-cluster.js';
+import { CounterClient } from '../../../../examples/counter/src/generated/counter.client.js';
+import { VirtualCluster } from '../../../support/virtual-cluster.js';
 
 let cluster: VirtualCluster;
 let isCut: boolean;

@@ -1,8 +1,8 @@
 import { encodeProposal, GROUP_METHOD, groupServiceName, type Proposal } from 'decoraft/internal/protocol';
 import { type Channel, methodId, openChannel, serviceId } from 'decoraft/internal/rpc';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { CounterClient } from '../../../examples/counter/src/generated/counter.client.js';
-import { VirtualCluster } from '../../support/virtual-cluster.js';
+import { CounterClient } from '../../../../examples/counter/src/generated/counter.client.js';
+import { VirtualCluster } from '../../../support/virtual-cluster.js';
 
 const IDS = ['a', 'b', 'c'] as const;
 let cluster: VirtualCluster;

@@ -3,8 +3,8 @@ import { ReplicatedMapClient } from '@decoraft/collections/client';
 import { DecoraftError } from 'decoraft';
 import { entities } from 'decoraft/server';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { defineUncompiled } from '../../support/releases.js';
-import { VirtualCluster } from '../../support/virtual-cluster.js';
+import { defineUncompiled } from '../../../support/releases.js';
+import { VirtualCluster } from '../../../support/virtual-cluster.js';
 import { Shelf } from './generated/operations.js';
 import { ShelfClient } from './generated/shelf.client.js';
 

@@ -4,8 +4,8 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { KeyValueClient } from '../../../examples/key-value/src/generated/key-value.client.js';
-import { freePeers, NODE_PROGRAM, NodeProcess } from '../../support/node-process.js';
+import { KeyValueClient } from '../../../../examples/key-value/src/generated/key-value.client.js';
+import { freePeers, NODE_PROGRAM, NodeProcess } from '../../../support/node-process.js';
 
 const PATIENT = { timeout: 60_000 };
 

@@ -3,7 +3,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import { EntityLog } from '../entities/entity-log.js';
 import { Seat } from '../entities/generated/operations.js';
 import { SeatClient } from '../entities/generated/seat.client.js';
-import { VirtualCluster } from '../../support/virtual-cluster.js';
+import { VirtualCluster } from '../../../support/virtual-cluster.js';
 
 /** Returns a group without space, whose only session is taken. */
 async function fill() {

@@ -8,9 +8,9 @@ import { testMachine } from 'decoraft/testing';
 import { expect, it, onTestFinished } from 'vitest';
 import { Order } from '../indexes/generated/operations.js';
 import { OrderClient } from '../indexes/generated/order.client.js';
-import { VirtualCluster } from '../../support/virtual-cluster.js';
-import { Script } from '../workflows/generated/operations.js';
-import { ScriptClient } from '../workflows/generated/script.client.js';
+import { VirtualCluster } from '../../../support/virtual-cluster.js';
+import { Script } from '../../../features/workflows/generated/operations.js';
+import { ScriptClient } from '../../../features/workflows/generated/script.client.js';
 import { Board } from './generated/operations.js';
 
 const readFirst = (items: AsyncIterable<unknown>): Promise<unknown> => items[Symbol.asyncIterator]().next();

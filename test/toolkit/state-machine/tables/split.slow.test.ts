@@ -4,8 +4,8 @@ import { entities } from 'decoraft/server';
 import { Readable } from 'node:stream';
 import { Split } from 'decoraft/internal/features/split';
 import { expect, it, vi } from 'vitest';
-import { MemoryDatabase } from '../../../packages/decoraft/src/toolkit/rows/memory-database.js';
-import { MOVES, STAYS } from '../split/support.js';
+import { MemoryDatabase } from '../../../../packages/decoraft/src/toolkit/rows/memory-database.js';
+import { MOVES, STAYS } from '../../../features/split/support.js';
 import { TableLog, Words } from './table-log.js';
 
 const ROWS = Number(process.env['ROWS'] ?? 1_000);

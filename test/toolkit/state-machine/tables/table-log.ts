@@ -20,8 +20,8 @@ import {
   type ReplicaOptions,
 } from 'decoraft/internal/state-machine';
 import { expect } from 'vitest';
-import { FullReplica, toEntry } from '../../support/replicas.js';
-import { createCall } from '../split/group-log.js';
+import { FullReplica, toEntry } from '../../../support/replicas.js';
+import { createCall } from '../../../features/split/group-log.js';
 
 const ID = machineId('things');
 const scripts: ((self: never) => unknown)[] = [];

@@ -3,7 +3,7 @@ import type { SessionId } from 'decoraft/internal/protocol';
 import { entities } from 'decoraft/server';
 import { testMachine } from 'decoraft/testing';
 import { describe, expect, it, vi } from 'vitest';
-import { emptyCaches } from '../../support/caches.js';
+import { emptyCaches } from '../../../support/caches.js';
 import { Board, Chat, Club } from './generated/operations.js';
 import { define, Scripted, TableLog, Words } from './table-log.js';
 

@@ -1,6 +1,6 @@
 import { spawnSync } from 'node:child_process';
 import { expect, it, onTestFinished } from 'vitest';
-import { Project } from '../../project/project.js';
+import { Project } from '../../../project/project.js';
 
 const MACHINE = `import { cmd, qry, type RowMigrations, StateMachine, table } from 'decoraft';
 

@@ -4,7 +4,7 @@ import { toTableIndexPart } from 'decoraft/internal/protocol';
 import { defineOperations, getDefinition } from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
 import { describe, expect, it } from 'vitest';
-import { defineMigration, defineRelease } from '../../support/releases.js';
+import { defineMigration, defineRelease } from '../../../support/releases.js';
 import { define, Scripted, TableLog } from './table-log.js';
 
 class InHeap extends Scripted {

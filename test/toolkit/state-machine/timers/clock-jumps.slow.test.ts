@@ -1,7 +1,7 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import { LeasesClient } from './generated/leases.client.js';
 import { Leases } from './generated/operations.js';
-import { VirtualCluster } from '../../support/virtual-cluster.js';
+import { VirtualCluster } from '../../../support/virtual-cluster.js';
 
 const IDS = ['a', 'b', 'c'];
 const HOUR_MS = 3_600_000;

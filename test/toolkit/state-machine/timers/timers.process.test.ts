@@ -1,9 +1,9 @@
 import { fileURLToPath } from 'node:url';
 import { connect } from 'decoraft/client';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { until } from '../../support/node-process.js';
+import { until } from '../../../support/node-process.js';
 import { LeasesClient } from './generated/leases.client.js';
-import { ProcessCluster } from '../../support/process-cluster.js';
+import { ProcessCluster } from '../../../support/process-cluster.js';
 
 const program = ['--import', 'tsx', fileURLToPath(new URL('lease-node.mjs', import.meta.url))];
 /**

@@ -1,9 +1,9 @@
 import { encodeProposal, GROUP_METHOD, groupServiceName } from 'decoraft/internal/protocol';
 import { methodId, openChannel, serviceId } from 'decoraft/internal/rpc';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { CounterClient } from '../../../examples/counter/src/generated/counter.client.js';
-import { SourceCounter } from '../../support/source-counter.js';
-import { VirtualCluster } from '../../support/virtual-cluster.js';
+import { CounterClient } from '../../../../examples/counter/src/generated/counter.client.js';
+import { SourceCounter } from '../../../support/source-counter.js';
+import { VirtualCluster } from '../../../support/virtual-cluster.js';
 
 const IDS = ['a', 'b', 'c'] as const;
 const TICK_MS = 50;

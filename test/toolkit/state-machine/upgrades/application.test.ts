@@ -9,9 +9,9 @@ import {
 import { defineOperations, getDefinition, planRollback } from 'decoraft/internal/state-machine';
 import { ClusterAdmin } from 'decoraft/server';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { call } from '../../rigs/swarm/feature.js';
+import { call } from '../../../rigs/swarm/feature.js';
 import { createReplica, SharedLog, toCall } from '../nested/support.js';
-import { MOVES, SplitCluster } from '../split/support.js';
+import { MOVES, SplitCluster } from '../../../features/split/support.js';
 import { createMachines, releaseShop, type Shop } from './shop-releases.js';
 
 const FIRST = releaseShop();

@@ -3,8 +3,8 @@ import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
 import type { Replica } from 'decoraft/internal/state-machine';
 import { ClusterAdmin } from 'decoraft/server';
 import { onTestFinished } from 'vitest';
-import { FullReplica } from '../../support/replicas.js';
-import { SplitCluster } from '../split/support.js';
+import { FullReplica } from '../../../support/replicas.js';
+import { SplitCluster } from '../../../features/split/support.js';
 
 type Build = () => Record<string, StateMachine>;
 

@@ -14,7 +14,7 @@ import {
   createMachines,
   createServices,
 } from './rolling-upgrade/builds.js';
-import { VirtualCluster } from '../../support/virtual-cluster.js';
+import { VirtualCluster } from '../../../support/virtual-cluster.js';
 
 const IDS = ['a', 'b', 'c'];
 /** Virtual time in which every node has queried the builds of the others. */

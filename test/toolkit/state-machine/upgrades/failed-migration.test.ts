@@ -13,8 +13,8 @@ import { type Cluster, connect } from 'decoraft/client';
 import { MachineClient } from 'decoraft/generated/client';
 import { type DecoraftNode, startNode } from 'decoraft/server';
 import { afterEach, expect, it } from 'vitest';
-import { freePeers, until } from '../../support/node-process.js';
-import { defineMigration, defineRelease } from '../../support/releases.js';
+import { freePeers, until } from '../../../support/node-process.js';
+import { defineMigration, defineRelease } from '../../../support/releases.js';
 
 const TABLE = {
   format: 1,

@@ -1,8 +1,8 @@
 import { SEMANTICS_NAME } from 'decoraft/internal/protocol';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { CounterClient } from '../../../examples/counter/src/generated/counter.client.js';
-import { addVersion, CURRENT, NEXT } from '../../semantics/next-version.js';
-import { VirtualCluster } from '../../support/virtual-cluster.js';
+import { CounterClient } from '../../../../examples/counter/src/generated/counter.client.js';
+import { addVersion, CURRENT, NEXT } from '../../../semantics/next-version.js';
+import { VirtualCluster } from '../../../support/virtual-cluster.js';
 
 const NODES = ['a', 'b', 'c'];
 

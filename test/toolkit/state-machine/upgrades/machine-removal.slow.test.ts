@@ -8,8 +8,8 @@ import { entities } from 'decoraft/server';
 import { expect, it } from 'vitest';
 import { Room } from '../entities/generated/operations.js';
 import { RoomClient } from '../entities/generated/room.client.js';
-import { collect, findKeys, MOVES, STAYS } from '../split/support.js';
-import { call } from '../../rigs/swarm/feature.js';
+import { collect, findKeys, MOVES, STAYS } from '../../../features/split/support.js';
+import { call } from '../../../rigs/swarm/feature.js';
 import { createReplica, startChat } from './chat-builds.js';
 
 class Archive extends StateMachine {

@@ -8,9 +8,9 @@ import { entities, renamed } from 'decoraft/server';
 import { expect, it } from 'vitest';
 import { Room } from '../entities/generated/operations.js';
 import { RoomClient } from '../entities/generated/room.client.js';
-import { createRequest, readReply } from '../../http/support.js';
-import { MOVES, STAYS } from '../split/support.js';
-import { call } from '../../rigs/swarm/feature.js';
+import { createRequest, readReply } from '../../../features/http/support.js';
+import { MOVES, STAYS } from '../../../features/split/support.js';
+import { call } from '../../../rigs/swarm/feature.js';
 import { createReplica, startChat } from './chat-builds.js';
 import { BadTill, Till } from './tills.js';
 

@@ -9,8 +9,8 @@ import { defineOperations } from 'decoraft/generated/server';
 import { connect } from 'decoraft/client';
 import { type DecoraftNode, startNode } from 'decoraft/server';
 import { afterAll, expect, it } from 'vitest';
-import { freePeers, until } from '../../support/node-process.js';
-import { closeAll, later } from '../../support/later.js';
+import { freePeers, until } from '../../../support/node-process.js';
+import { closeAll, later } from '../../../support/later.js';
 
 const TABLE: OperationTable = {
   format: 1,

@@ -6,9 +6,9 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { CentAccount } from '../entities/cent-account.js';
 import { EntityLog } from '../entities/entity-log.js';
 import { Account } from '../entities/generated/operations.js';
-import { defineRelease } from '../../support/releases.js';
-import { VirtualCluster } from '../../support/virtual-cluster.js';
-import { call } from '../../rigs/swarm/feature.js';
+import { defineRelease } from '../../../support/releases.js';
+import { VirtualCluster } from '../../../support/virtual-cluster.js';
+import { call } from '../../../rigs/swarm/feature.js';
 import { LedgerClient } from './rolling-upgrade/v2/generated/ledger.client.js';
 import { Ledger } from './rolling-upgrade/v2/generated/operations.js';
 

@@ -4,9 +4,9 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { CounterClient } from '../../../examples/counter/src/generated/counter.client.js';
-import { Counter } from '../../../examples/counter/src/generated/operations.js';
-import { freePeers } from '../../support/node-process.js';
+import { CounterClient } from '../../../../examples/counter/src/generated/counter.client.js';
+import { Counter } from '../../../../examples/counter/src/generated/operations.js';
+import { freePeers } from '../../../support/node-process.js';
 
 it('a node in development offers a reset first if a machine is no longer registered', async () => {
   const dataDir = mkdtempSync(join(tmpdir(), 'decoraft-'));

@@ -5,8 +5,8 @@ import { connect } from 'decoraft/client';
 import { simulateWith } from 'decoraft/internal/testing';
 import { counterModel, linearizable } from 'decoraft/testing';
 import { afterEach, beforeAll, describe, expect, it } from 'vitest';
-import { RULES } from '../../../codegen/src/lock/rules.js';
-import { freePeers, until } from '../../support/node-process.js';
+import { RULES } from '../../../../codegen/src/lock/rules.js';
+import { freePeers, until } from '../../../support/node-process.js';
 import {
   ADDITIONS,
   callEcho,
@@ -17,8 +17,8 @@ import {
   SWITCHES,
 } from './rolling-upgrade/builds.js';
 import { bundleProgram, getBundlePath, UpgradedNode } from './rolling-upgrade/upgraded-node.js';
-import { closeAll, later } from '../../support/later.js';
-import { scaled, seeds } from '../../support/seeds.js';
+import { closeAll, later } from '../../../support/later.js';
+import { scaled, seeds } from '../../../support/seeds.js';
 
 const ALL = [...ADDITIONS, ...SWITCHES];
 /** Changes together, then each alone. `DECORAFT_TEST_SCALE=18` runs all rows. */

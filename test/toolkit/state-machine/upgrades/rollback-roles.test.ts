@@ -2,8 +2,8 @@ import { cmd } from 'decoraft';
 import { machineId } from 'decoraft/internal/protocol';
 import { planRollback } from 'decoraft/internal/state-machine';
 import { expect, it } from 'vitest';
-import { createCall, GroupLog } from '../split/group-log.js';
-import { defineRelease } from '../../support/releases.js';
+import { createCall, GroupLog } from '../../../features/split/group-log.js';
+import { defineRelease } from '../../../support/releases.js';
 import { createReplica } from './chat-builds.js';
 import { Till } from './tills.js';
 

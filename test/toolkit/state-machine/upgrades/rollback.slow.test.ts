@@ -5,9 +5,9 @@ import { BUNDLE_PART } from 'decoraft/internal/protocol';
 import { defineOperations, getDefinition } from 'decoraft/internal/state-machine';
 import { ClusterAdmin, entities } from 'decoraft/server';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { MOVES, SplitCluster, STAYS } from '../split/support.js';
-import { defineMigration, defineRelease, joinRelease } from '../../support/releases.js';
-import { call } from '../../rigs/swarm/feature.js';
+import { MOVES, SplitCluster, STAYS } from '../../../features/split/support.js';
+import { defineMigration, defineRelease, joinRelease } from '../../../support/releases.js';
+import { call } from '../../../rigs/swarm/feature.js';
 import { BadTill, CorrectedTill, MigratedTill, Till, TippedTill } from './tills.js';
 
 it('switches back at once, stays there through restarts, and ends with a newer release', async () => {

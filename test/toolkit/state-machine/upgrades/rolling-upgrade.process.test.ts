@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type Cluster, connect, DecoraftError } from 'decoraft/client';
 import { afterAll, expect, it } from 'vitest';
-import { freePeers, until } from '../../support/node-process.js';
+import { freePeers, until } from '../../../support/node-process.js';
 import { type Build, bundleProgram, UpgradedNode } from './rolling-upgrade/upgraded-node.js';
 import { LedgerClient as FirstClient } from './rolling-upgrade/v1/generated/ledger.client.js';
 import { LedgerClient as SecondClient } from './rolling-upgrade/v2/generated/ledger.client.js';

@@ -5,8 +5,8 @@ import { type Cluster, connect, DecoraftError } from 'decoraft/client';
 import { RpcServer } from 'decoraft/parts';
 import { type DecoraftNode, startNode } from 'decoraft/server';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { freePeers, until } from '../../support/node-process.js';
-import { defineRelease } from '../../support/releases.js';
+import { freePeers, until } from '../../../support/node-process.js';
+import { defineRelease } from '../../../support/releases.js';
 import { DeskClient as OldDeskClient } from './schema-mismatch/v1/generated/desk.client.js';
 import './schema-mismatch/v1/generated/operations.js';
 import { ShopClient as OldShopClient } from './schema-mismatch/v1/generated/shop.client.js';
@@ -20,7 +20,7 @@ import { ShopClient } from './schema-mismatch/v2/generated/shop.client.js';
 import { TillClient } from './schema-mismatch/v2/generated/till.client.js';
 import { Shop } from './schema-mismatch/v2/shop.machine.js';
 import { Till } from './schema-mismatch/v2/till.machine.js';
-import { closeAll, later } from '../../support/later.js';
+import { closeAll, later } from '../../../support/later.js';
 
 afterEach(closeAll);
 

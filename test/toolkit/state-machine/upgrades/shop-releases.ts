@@ -1,9 +1,9 @@
 /** The releases of an application with several classes. `sell` and `price` return the number of the release. */
-import { linkTo } from '../../support/declarations.js';
+import { linkTo } from '../../../support/declarations.js';
 import { cmd, qry, ref, StateMachine } from 'decoraft';
 import { defineOperations } from 'decoraft/generated/server';
 import { entities } from 'decoraft/server';
-import { defineMigration, defineRelease, joinRelease } from '../../support/releases.js';
+import { defineMigration, defineRelease, joinRelease } from '../../../support/releases.js';
 
 const TABLE = `machine Seller
 cmd sell(): number

@@ -1,7 +1,7 @@
 /** The releases of a class, for tests of rollbacks. The result of `sell` shows which one has run. */
 import { cmd, qry, StateMachine } from 'decoraft';
 import { defineOperations, getDefinition } from 'decoraft/internal/state-machine';
-import { defineMigration, defineRelease } from '../../support/releases.js';
+import { defineMigration, defineRelease } from '../../../support/releases.js';
 
 const FIRST = '\nmachine Till\ncmd sell(): number\nqry countSales(): number\n';
 const WITH_TIPS = `${FIRST}cmd tip(): number\ncmd passTip(to: string): void\n`;

@@ -1,7 +1,7 @@
 import { connect } from 'decoraft/client';
-import { until } from '../../support/node-process.js';
+import { until } from '../../../support/node-process.js';
 import type { Ledger } from './crash-load.js';
-import type { ProcessCluster } from '../../support/process-cluster.js';
+import type { ProcessCluster } from '../../../support/process-cluster.js';
 
 const CATCH_UP_MS = 60_000;
 const KEYS_PER_CALL = 5_000;

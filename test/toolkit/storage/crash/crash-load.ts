@@ -1,4 +1,4 @@
-import type { KeyValueClient } from '../../../examples/key-value/src/generated/key-value.client.js';
+import type { KeyValueClient } from '../../../../examples/key-value/src/generated/key-value.client.js';
 
 const WRITERS = 16;
 

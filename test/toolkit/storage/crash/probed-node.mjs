@@ -8,8 +8,8 @@ import { addMonitor } from 'decoraft/features/monitoring';
 import { getStatistics } from 'decoraft/internal/storage';
 import { durableStorage, RaftService, RpcServer } from 'decoraft/parts';
 import { createFunctionService, stderrLogger } from 'decoraft/server';
-import { KeyValue } from '../../../examples/key-value/dist/key-value.machine.js';
-import '../../../examples/key-value/dist/generated/operations.js';
+import { KeyValue } from '../../../../examples/key-value/dist/key-value.machine.js';
+import '../../../../examples/key-value/dist/generated/operations.js';
 
 const [id, dataDir, peersAsJson, moreAsJson = '{}'] = process.argv.slice(2);
 const peers = JSON.parse(peersAsJson);

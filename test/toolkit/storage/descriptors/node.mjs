@@ -1,6 +1,6 @@
 /** A node with entities, whose application leaks descriptors on request. */
 import { entities, startNode } from 'decoraft/server';
-import { Counter } from '../../../examples/counter/dist/generated/operations.js';
+import { Counter } from '../../../../examples/counter/dist/generated/operations.js';
 import { free, leak } from './leak.mjs';
 
 const [dataDir, address, secret] = process.argv.slice(2);

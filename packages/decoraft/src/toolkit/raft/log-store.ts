@@ -108,7 +108,7 @@ export interface AppendBatch {
 }
 
 /**
- * The durable log. Implementations must pass `logStoreContract` (packages/decoraft/test/storage).
+ * The durable log. Implementations must pass `logStoreContract` (packages/decoraft/test/toolkit/storage).
  *
  * Contract of `append`:
  * - The batch is readable when the call returns; the promise resolves when the batch is durable.

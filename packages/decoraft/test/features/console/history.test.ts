@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
-import { CommandHistory } from '../../src/features/console/index.js';
-import { machineId, operationId, type Outcome } from '../../src/toolkit/protocol/index.js';
-import { encodeValue } from '../../src/toolkit/rpc/index.js';
-import { FIRST_SEMANTICS } from '../../src/toolkit/state-machine/semantics/versions.js';
+import { CommandHistory } from '../../../src/features/console/index.js';
+import { machineId, operationId, type Outcome } from '../../../src/toolkit/protocol/index.js';
+import { encodeValue } from '../../../src/toolkit/rpc/index.js';
+import { FIRST_SEMANTICS } from '../../../src/toolkit/state-machine/semantics/versions.js';
 
 const CALL = { machine: machineId('users'), operation: operationId('set'), args: encodeValue([]) };
 const POSITION = {

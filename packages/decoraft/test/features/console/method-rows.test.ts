@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
-import { addSample, listRows } from '../../console-page/method-rows.js';
-import { DurationHistogram } from '../../src/toolkit/base/index.js';
-import type { MethodRecord } from '../../src/features/console/records.js';
+import { addSample, listRows } from '../../../console-page/method-rows.js';
+import { DurationHistogram } from '../../../src/toolkit/base/index.js';
+import type { MethodRecord } from '../../../src/features/console/records.js';
 
 function record(
   kind: MethodRecord['kind'],

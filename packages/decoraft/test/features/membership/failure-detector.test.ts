@@ -4,7 +4,7 @@ import {
   findSilentMembers,
   type LastSeen,
   updateLastSeen,
-} from '../../src/features/membership/heartbeats/failure-detector.js';
+} from '../../../src/features/membership/heartbeats/failure-detector.js';
 
 const ada = { id: 'ada', incarnation: 3, timeoutMs: 1_000 };
 const bob = { id: 'bob', incarnation: 5, timeoutMs: 5_000 };

@@ -5,15 +5,19 @@ import {
   DecoraftError,
   noopLogger,
   VirtualClock,
-} from '../../src/toolkit/base/index.js';
-import type { MemberIncarnation, MemberRecord, SilentMember } from '../../src/features/membership/index.js';
-import { FailureDetector } from '../../src/features/membership/heartbeats/failure-detector.js';
+} from '../../../src/toolkit/base/index.js';
+import type {
+  MemberIncarnation,
+  MemberRecord,
+  SilentMember,
+} from '../../../src/features/membership/index.js';
+import { FailureDetector } from '../../../src/features/membership/heartbeats/failure-detector.js';
 import {
   Heartbeats,
   type MembershipRaft,
-} from '../../src/features/membership/heartbeats/heartbeats.service.js';
-import { createState } from '../../src/features/membership/registry/membership-state.js';
-import { getStanding, type Revocations } from '../../src/features/membership/registry/revocations.js';
+} from '../../../src/features/membership/heartbeats/heartbeats.service.js';
+import { createState } from '../../../src/features/membership/registry/membership-state.js';
+import { getStanding, type Revocations } from '../../../src/features/membership/registry/revocations.js';
 
 const TIMEOUT_MS = 1_000;
 const ADA: MemberRecord = {

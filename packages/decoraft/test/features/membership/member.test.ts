@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { type Clock, VirtualClock } from '../../src/toolkit/base/index.js';
-import { MemberLease } from '../../src/features/membership/lease.js';
+import { type Clock, VirtualClock } from '../../../src/toolkit/base/index.js';
+import { MemberLease } from '../../../src/features/membership/lease.js';
 
 /** Creates a clock whose monotonic and wall time advance independently. */
 function createClocks(): {

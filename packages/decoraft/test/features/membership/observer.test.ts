@@ -1,12 +1,12 @@
 import { expect, it } from 'vitest';
-import { DecoraftError, EventEmitter, systemClock } from '../../src/toolkit/base/index.js';
-import type { Cluster } from '../../src/toolkit/client/index.js';
-import { Restorer } from '../../src/toolkit/client/restorer.js';
+import { DecoraftError, EventEmitter, systemClock } from '../../../src/toolkit/base/index.js';
+import type { Cluster } from '../../../src/toolkit/client/index.js';
+import { Restorer } from '../../../src/toolkit/client/restorer.js';
 import {
   type MembershipChanges,
   type MembershipView,
   Observer,
-} from '../../src/features/membership/index.js';
+} from '../../../src/features/membership/index.js';
 
 const groupCreated = (version: number, group: string): MembershipChanges => ({
   version,

@@ -1,19 +1,19 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { scaled } from '../../../../test/support/seeds.js';
+import { scaled } from '../../../../../test/support/seeds.js';
 import type {
   JoinResponse,
   MemberRecord,
   MembershipChange,
   MembershipChanges,
   MembershipView,
-} from '../../src/features/membership/index.js';
+} from '../../../src/features/membership/index.js';
 import {
   applyChange,
   createState,
   getMembershipView,
-} from '../../src/features/membership/registry/membership-state.js';
-import type { SubscriptionId } from '../../src/toolkit/protocol/index.js';
+} from '../../../src/features/membership/registry/membership-state.js';
+import type { SubscriptionId } from '../../../src/toolkit/protocol/index.js';
 import { RegistryLog } from './support/registry-log.js';
 
 interface ModelMember {

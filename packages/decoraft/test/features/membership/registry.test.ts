@@ -1,7 +1,11 @@
 import { beforeEach, describe, expect, it } from 'vitest';
-import type { MemberRecord, MembershipResponse, SilentMember } from '../../src/features/membership/index.js';
-import { createState } from '../../src/features/membership/registry/membership-state.js';
-import { type Revocations, revoke } from '../../src/features/membership/registry/revocations.js';
+import type {
+  MemberRecord,
+  MembershipResponse,
+  SilentMember,
+} from '../../../src/features/membership/index.js';
+import { createState } from '../../../src/features/membership/registry/membership-state.js';
+import { type Revocations, revoke } from '../../../src/features/membership/registry/revocations.js';
 import { RegistryLog } from './support/registry-log.js';
 
 const TIMEOUT_MS = 1_000;

@@ -1,12 +1,12 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { scaled } from '../../../../test/support/seeds.js';
+import { scaled } from '../../../../../test/support/seeds.js';
 import {
   findNextChange,
   type MemberChange,
   type MemberChangeInput,
   type MemberState,
-} from '../../src/features/placement/index.js';
+} from '../../../src/features/placement/index.js';
 
 const RUNS = 1_000;
 const IDS = 'abcdefg'.split('');

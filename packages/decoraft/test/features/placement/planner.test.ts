@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { scaled } from '../../../../test/support/seeds.js';
+import { scaled } from '../../../../../test/support/seeds.js';
 import {
   chooseVoters,
   type GroupPlacement,
@@ -9,7 +9,7 @@ import {
   plan,
   type PlannedNode,
   reassign,
-} from '../../src/features/placement/index.js';
+} from '../../../src/features/placement/index.js';
 
 const RUNS = 100;
 

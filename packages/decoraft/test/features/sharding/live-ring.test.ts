@@ -7,7 +7,7 @@ import {
   SLOT_COUNT,
   getSlot,
   countSlots,
-} from '../../src/features/sharding/index.js';
+} from '../../../src/features/sharding/index.js';
 
 /** A ring whose state the test sets. */
 class HandRing extends LiveRing {

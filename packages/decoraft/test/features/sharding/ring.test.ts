@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { scaled } from '../../../../test/support/seeds.js';
-import { stableHash } from '../../src/toolkit/base/index.js';
+import { scaled } from '../../../../../test/support/seeds.js';
+import { stableHash } from '../../../src/toolkit/base/index.js';
 import {
   countSlots,
   getMovedRanges,
@@ -9,8 +9,8 @@ import {
   HashRing,
   type RingMember,
   SLOT_COUNT,
-} from '../../src/features/sharding/index.js';
-import { createRendezvousNode, rendezvousHash } from '../../src/features/sharding/ring.js';
+} from '../../../src/features/sharding/index.js';
+import { createRendezvousNode, rendezvousHash } from '../../../src/features/sharding/ring.js';
 
 const getNames = (count: number, prefix = 'node'): readonly string[] =>
   Array.from({ length: count }, (_, at) => `${prefix}-${at}`);

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { AsyncQueue } from '../../src/toolkit/base/index.js';
+import { AsyncQueue } from '../../../src/toolkit/base/index.js';
 
 async function collect(queue: AsyncQueue<number>): Promise<readonly unknown[]> {
   const items: unknown[] = [];

@@ -1,6 +1,6 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, test } from 'vitest';
-import { afterEventLoopTurn, scheduleWrite } from '../../src/toolkit/base/index.js';
+import { afterEventLoopTurn, scheduleWrite } from '../../../src/toolkit/base/index.js';
 
 /** Returns the steps that `start` causes in each of the next two turns of the event loop. */
 async function recordTurns(start: (steps: string[]) => void): Promise<string[][]> {

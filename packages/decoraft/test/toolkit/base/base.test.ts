@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { hash32, sleep, seededRandom, stableHash, VirtualClock } from '../../src/toolkit/base/index.js';
+import { hash32, sleep, seededRandom, stableHash, VirtualClock } from '../../../src/toolkit/base/index.js';
 
 describe('stable ids', () => {
   it.each([

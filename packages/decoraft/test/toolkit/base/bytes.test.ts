@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { ByteReader, ByteWriter, MalformedBytes } from '../../src/toolkit/base/index.js';
+import { ByteReader, ByteWriter, MalformedBytes } from '../../../src/toolkit/base/index.js';
 
 const u53 = fc.integer({ min: 0, max: Number.MAX_SAFE_INTEGER });
 

@@ -1,6 +1,6 @@
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { captureContext, contextVariable } from '../../src/toolkit/base/index.js';
-import { runPure } from '../../src/toolkit/state-machine/index.js';
+import { captureContext, contextVariable } from '../../../src/toolkit/base/index.js';
+import { runPure } from '../../../src/toolkit/state-machine/index.js';
 
 const turn = (): Promise<void> => new Promise((resolve) => setTimeout(resolve, 0));
 
@@ -143,7 +143,7 @@ describe('without an async context', () => {
     vi.resetModules();
     // The source, because Node does not load a built file twice.
     const page = await vi.importActual<{ contextVariable: typeof contextVariable }>(
-      '../../src/toolkit/base/context.ts',
+      '../../../src/toolkit/base/context.ts',
     );
     const request = page.contextVariable('none');
     // The first use chooses the storage. No `await` while `process` is missing: the test runner needs it.

@@ -1,7 +1,7 @@
 import { getEventListeners } from 'node:events';
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
-import { Listeners } from '../../src/toolkit/base/events.js';
-import { onAbort } from '../../src/toolkit/base/index.js';
+import { Listeners } from '../../../src/toolkit/base/events.js';
+import { onAbort } from '../../../src/toolkit/base/index.js';
 
 let controller: AbortController;
 let received: string[];

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { seededRandom } from '../../src/toolkit/base/index.js';
-import { FairLimiter, type FairLimiterLimits } from '../../src/toolkit/base/fair-limiter.js';
+import { seededRandom } from '../../../src/toolkit/base/index.js';
+import { FairLimiter, type FairLimiterLimits } from '../../../src/toolkit/base/fair-limiter.js';
 
 const LIMITS: FairLimiterLimits = {
   maxCount: 12,

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { hash128, Hasher128 } from '../../src/toolkit/base/index.js';
+import { hash128, Hasher128 } from '../../../src/toolkit/base/index.js';
 
 /** The bytes 0, 1, 2, …, up to the given length. */
 const counting = (length: number): Uint8Array => Uint8Array.from({ length }, (_, at) => at);

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { Heap } from '../../src/toolkit/base/index.js';
+import { Heap } from '../../../src/toolkit/base/index.js';
 
 type Step =
   | { readonly kind: 'push'; readonly rank: number }

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { SequenceMap } from '../../src/toolkit/base/index.js';
+import { SequenceMap } from '../../../src/toolkit/base/index.js';
 
 it('a SequenceMap behaves like a Map with sorted keys', { tags: 'slow' }, () => {
   const steps = fc.array(fc.tuple(fc.boolean(), fc.nat(12)), { minLength: 60 });

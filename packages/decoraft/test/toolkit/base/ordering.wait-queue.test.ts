@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { WaitQueue, type WaitQueueEntry } from '../../src/toolkit/base/index.js';
+import { WaitQueue, type WaitQueueEntry } from '../../../src/toolkit/base/index.js';
 
 describe('a wait queue', () => {
   it('has the same first item as a list after any removals', () => {

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { is, parseOptions } from '../../src/toolkit/base/index.js';
+import { is, parseOptions } from '../../../src/toolkit/base/index.js';
 
 interface Options {
   readonly name: string;

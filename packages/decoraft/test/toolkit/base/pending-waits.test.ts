@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { createDeferred, PendingWaits, VirtualClock, type Wait } from '../../src/toolkit/base/index.js';
+import { createDeferred, PendingWaits, VirtualClock, type Wait } from '../../../src/toolkit/base/index.js';
 
 function waitsWithLog() {
   const clock = new VirtualClock(1_000);

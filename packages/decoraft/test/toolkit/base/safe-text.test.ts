@@ -1,6 +1,6 @@
 import { inspect } from 'node:util';
 import { expect, it } from 'vitest';
-import { createSafeLogger, toPrincipal } from '../../src/toolkit/base/index.js';
+import { createSafeLogger, toPrincipal } from '../../../src/toolkit/base/index.js';
 
 const FORGED = '\nforged\u001B[0m\u202E'.repeat(10_000);
 

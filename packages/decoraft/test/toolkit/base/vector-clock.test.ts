@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { type ClockRelation, type VectorClock, vectorClock } from '../../src/toolkit/base/index.js';
+import { type ClockRelation, type VectorClock, vectorClock } from '../../../src/toolkit/base/index.js';
 
 const { compare, decode, encode, increment, merge } = vectorClock;
 

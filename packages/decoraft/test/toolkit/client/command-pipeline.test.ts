@@ -1,11 +1,11 @@
 import fc from 'fast-check';
 import { beforeEach, describe, expect, it } from 'vitest';
-import { DecoraftError, seededRandom, VirtualClock } from '../../src/toolkit/base/index.js';
-import { CommandExecutor } from '../../src/toolkit/client/commands/command-executor.js';
-import { ContractNegotiator } from '../../src/toolkit/client/connection/contracts.js';
-import { DEFAULT_WINDOW } from '../../src/toolkit/client/commands/in-flight-window.js';
-import { LastSeenIndex } from '../../src/toolkit/client/connection/last-seen-index.js';
-import type { CallOptions } from '../../src/toolkit/client/connection/options.js';
+import { DecoraftError, seededRandom, VirtualClock } from '../../../src/toolkit/base/index.js';
+import { CommandExecutor } from '../../../src/toolkit/client/commands/command-executor.js';
+import { ContractNegotiator } from '../../../src/toolkit/client/connection/contracts.js';
+import { DEFAULT_WINDOW } from '../../../src/toolkit/client/commands/in-flight-window.js';
+import { LastSeenIndex } from '../../../src/toolkit/client/connection/last-seen-index.js';
+import type { CallOptions } from '../../../src/toolkit/client/connection/options.js';
 import { LossyGroup } from './support/lossy-group.js';
 
 interface End {

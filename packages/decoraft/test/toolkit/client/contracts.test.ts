@@ -1,18 +1,18 @@
 import { describe, expect, it } from 'vitest';
-import { DecoraftError } from '../../src/toolkit/base/index.js';
+import { DecoraftError } from '../../../src/toolkit/base/index.js';
 import {
   CallArguments,
   ContractNegotiator,
   explainContractMismatch,
-} from '../../src/toolkit/client/connection/contracts.js';
+} from '../../../src/toolkit/client/connection/contracts.js';
 import {
   contractHash,
   createContract,
   type Operation,
   readContractHash,
   type Schema,
-} from '../../src/toolkit/protocol/index.js';
-import { decodeValue } from '../../src/toolkit/rpc/index.js';
+} from '../../../src/toolkit/protocol/index.js';
+import { decodeValue } from '../../../src/toolkit/rpc/index.js';
 
 const number: Schema = { kind: 'number' };
 const createOperation = (result: Schema, optional = false): Operation => ({

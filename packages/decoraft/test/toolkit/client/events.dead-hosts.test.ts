@@ -1,13 +1,13 @@
 import { once } from 'node:events';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, it } from 'vitest';
-import { noopLogger, VirtualClock } from '../../src/toolkit/base/index.js';
+import { noopLogger, VirtualClock } from '../../../src/toolkit/base/index.js';
 import {
   EventDispatcher,
   type EventDispatcherOptions,
-} from '../../src/toolkit/client/events/event-dispatcher.js';
-import { ClientSubscription } from '../../src/toolkit/client/events/subscription.js';
-import { encodeSessionTimeout } from '../../src/toolkit/protocol/index.js';
+} from '../../../src/toolkit/client/events/event-dispatcher.js';
+import { ClientSubscription } from '../../../src/toolkit/client/events/subscription.js';
+import { encodeSessionTimeout } from '../../../src/toolkit/protocol/index.js';
 
 const NO_BYTES = new Uint8Array(0);
 

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { parseOptions } from '../../src/toolkit/base/index.js';
-import { InFlightWindow, WINDOW } from '../../src/toolkit/client/commands/in-flight-window.js';
+import { parseOptions } from '../../../src/toolkit/base/index.js';
+import { InFlightWindow, WINDOW } from '../../../src/toolkit/client/commands/in-flight-window.js';
 
 const LIMITS = {
   maxInFlight: 8,

@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
-import type { Cluster } from '../../src/toolkit/client/cluster.js';
-import { MachineClient } from '../../src/toolkit/client/machine-client.js';
-import type { CallOptions } from '../../src/toolkit/client/connection/options.js';
-import type { Consistency } from '../../src/toolkit/protocol/index.js';
+import type { Cluster } from '../../../src/toolkit/client/cluster.js';
+import { MachineClient } from '../../../src/toolkit/client/machine-client.js';
+import type { CallOptions } from '../../../src/toolkit/client/connection/options.js';
+import type { Consistency } from '../../../src/toolkit/protocol/index.js';
 
 /** The consistency of a query whose method declares `declared` when the client is created with `wanted`. */
 function getLevel(declared: Consistency | undefined, wanted: Consistency | undefined): unknown {

@@ -1,8 +1,8 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, it } from 'vitest';
-import { VirtualClock } from '../../src/toolkit/base/index.js';
-import { NodeRouter, type Route } from '../../src/toolkit/client/connection/nodes.js';
-import type { ChannelPool } from '../../src/toolkit/rpc/index.js';
+import { VirtualClock } from '../../../src/toolkit/base/index.js';
+import { NodeRouter, type Route } from '../../../src/toolkit/client/connection/nodes.js';
+import type { ChannelPool } from '../../../src/toolkit/rpc/index.js';
 
 /** A dead host neither accepts nor refuses a connection. */
 function createRouter(hosts: Record<string, 'connected' | 'up' | 'refusing' | 'dead'>) {

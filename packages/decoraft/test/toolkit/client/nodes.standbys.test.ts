@@ -1,7 +1,7 @@
 import { expect, it, vi } from 'vitest';
-import { VirtualClock } from '../../src/toolkit/base/index.js';
-import { NodeRouter } from '../../src/toolkit/client/connection/nodes.js';
-import type { ChannelPool } from '../../src/toolkit/rpc/index.js';
+import { VirtualClock } from '../../../src/toolkit/base/index.js';
+import { NodeRouter } from '../../../src/toolkit/client/connection/nodes.js';
+import type { ChannelPool } from '../../../src/toolkit/rpc/index.js';
 
 function createRouter(configured: string, ...connected: string[]) {
   const open = new Set([configured, ...connected]);

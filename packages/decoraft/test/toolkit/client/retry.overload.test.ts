@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { DecoraftError, seededRandom } from '../../src/toolkit/base/index.js';
-import { getOverloadDelayMs } from '../../src/toolkit/client/connection/retry.js';
+import { DecoraftError, seededRandom } from '../../../src/toolkit/base/index.js';
+import { getOverloadDelayMs } from '../../../src/toolkit/client/connection/retry.js';
 
 describe('a retry hint is found', () => {
   it.each<[string, unknown, number | undefined]>([

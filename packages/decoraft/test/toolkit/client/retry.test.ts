@@ -5,9 +5,9 @@ import {
   seededRandom,
   sleep,
   VirtualClock,
-} from '../../src/toolkit/base/index.js';
-import type { CallOptions } from '../../src/toolkit/client/connection/options.js';
-import { retryCall, type RetryAttempt } from '../../src/toolkit/client/connection/retry.js';
+} from '../../../src/toolkit/base/index.js';
+import type { CallOptions } from '../../../src/toolkit/client/connection/options.js';
+import { retryCall, type RetryAttempt } from '../../../src/toolkit/client/connection/retry.js';
 
 let clock: VirtualClock;
 let closing: AbortController;

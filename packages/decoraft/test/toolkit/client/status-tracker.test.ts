@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { StatusTracker } from '../../src/toolkit/client/connection/status-tracker.js';
+import { StatusTracker } from '../../../src/toolkit/client/connection/status-tracker.js';
 
 it('a loop ends although a listener has changed the status again', async () => {
   const tracker = new StatusTracker({ first: 'live', isFinal: (status) => status === 'ended', backlog: 1 });

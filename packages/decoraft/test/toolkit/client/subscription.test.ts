@@ -1,8 +1,8 @@
 import { beforeEach, describe, expect, it } from 'vitest';
-import { DecoraftError } from '../../src/toolkit/base/index.js';
-import type { SubscriptionStatus } from '../../src/toolkit/client/index.js';
-import { ClientSubscription } from '../../src/toolkit/client/events/subscription.js';
-import type { EventPosition } from '../../src/toolkit/protocol/index.js';
+import { DecoraftError } from '../../../src/toolkit/base/index.js';
+import type { SubscriptionStatus } from '../../../src/toolkit/client/index.js';
+import { ClientSubscription } from '../../../src/toolkit/client/events/subscription.js';
+import type { EventPosition } from '../../../src/toolkit/protocol/index.js';
 
 const at = (index: number, ordinal = 0): EventPosition => ({ index, ordinal });
 const nextTurn = (): Promise<void> => new Promise((resolve) => void setImmediate(resolve));

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { createDeferred, VirtualClock } from '../../src/toolkit/base/index.js';
-import { createAdmissionControllers } from '../../src/toolkit/host/services/admission-controller.js';
-import { DEFAULT_SETTINGS } from '../../src/toolkit/host/common/settings.js';
+import { createDeferred, VirtualClock } from '../../../src/toolkit/base/index.js';
+import { createAdmissionControllers } from '../../../src/toolkit/host/services/admission-controller.js';
+import { DEFAULT_SETTINGS } from '../../../src/toolkit/host/common/settings.js';
 
 const answer = new Uint8Array(0);
 const answers = (): Promise<Uint8Array> => Promise.resolve(answer);

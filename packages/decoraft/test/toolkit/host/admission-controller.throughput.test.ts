@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { ThroughputEstimator } from '../../src/toolkit/host/services/admission-controller.js';
+import { ThroughputEstimator } from '../../../src/toolkit/host/services/admission-controller.js';
 
 /** Completes one request every `everyMs` milliseconds. */
 function measure({

@@ -1,9 +1,9 @@
 import { beforeEach, expect, it } from 'vitest';
-import { GroupState, MemberDirectory } from '../../src/toolkit/host/index.js';
-import { ApplyLoop, type ApplyLoopOptions } from '../../src/toolkit/host/node/apply-loop.js';
-import { type Entry, toIndex, toTerm } from '../../src/toolkit/raft/index.js';
-import { decodeValue, encodeValue } from '../../src/toolkit/rpc/index.js';
-import { type Applied, Replica } from '../../src/toolkit/state-machine/index.js';
+import { GroupState, MemberDirectory } from '../../../src/toolkit/host/index.js';
+import { ApplyLoop, type ApplyLoopOptions } from '../../../src/toolkit/host/node/apply-loop.js';
+import { type Entry, toIndex, toTerm } from '../../../src/toolkit/raft/index.js';
+import { decodeValue, encodeValue } from '../../../src/toolkit/rpc/index.js';
+import { type Applied, Replica } from '../../../src/toolkit/state-machine/index.js';
 import { EmptyLog } from './empty-log.js';
 
 /** Time that applying an entry takes, on the test's clock. */

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { createBackgroundYield } from '../../src/toolkit/host/common/background-yield.js';
+import { createBackgroundYield } from '../../../src/toolkit/host/common/background-yield.js';
 
 it.each([
   { pieceMs: 10, turnMs: 0, turns: 1 },

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { seededRandom } from '../../src/toolkit/base/index.js';
+import { seededRandom } from '../../../src/toolkit/base/index.js';
 import {
   type BootstrapResponse,
   decideBootstrap,
@@ -7,8 +7,8 @@ import {
   decodeBootstrapQuery,
   encodeBootstrapResponse,
   encodeBootstrapQuery,
-} from '../../src/toolkit/host/members/bootstrap.js';
-import { nodeId, toTerm } from '../../src/toolkit/raft/index.js';
+} from '../../../src/toolkit/host/members/bootstrap.js';
+import { nodeId, toTerm } from '../../../src/toolkit/raft/index.js';
 
 const DISK = 7;
 const fresh: BootstrapResponse = { kind: 'fresh', disk: 9 };

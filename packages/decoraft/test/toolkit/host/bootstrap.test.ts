@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { bootstrapLog, createClusterId } from '../../src/toolkit/host/index.js';
-import { decodeMembershipUpdate } from '../../src/toolkit/protocol/index.js';
-import { decodeConfigurationChange, nodeId } from '../../src/toolkit/raft/index.js';
+import { bootstrapLog, createClusterId } from '../../../src/toolkit/host/index.js';
+import { decodeMembershipUpdate } from '../../../src/toolkit/protocol/index.js';
+import { decodeConfigurationChange, nodeId } from '../../../src/toolkit/raft/index.js';
 import { EmptyLog } from './empty-log.js';
 
 const members = [

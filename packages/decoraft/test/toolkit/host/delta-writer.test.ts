@@ -1,9 +1,9 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { scaled } from '../../../../test/support/seeds.js';
-import { createDelta } from '../../src/toolkit/host/services/delta-writer.js';
-import { applyDelta } from '../../src/toolkit/protocol/index.js';
-import { encodeValue } from '../../src/toolkit/rpc/index.js';
+import { scaled } from '../../../../../test/support/seeds.js';
+import { createDelta } from '../../../src/toolkit/host/services/delta-writer.js';
+import { applyDelta } from '../../../src/toolkit/protocol/index.js';
+import { encodeValue } from '../../../src/toolkit/rpc/index.js';
 
 it('a delta turns the old bytes into the new ones', { tags: 'sampled' }, () => {
   // Few distinct blocks, so that anchors are found, also in wrong places.

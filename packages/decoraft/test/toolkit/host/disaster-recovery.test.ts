@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import { seededRandom, stableHash } from '../../src/toolkit/base/index.js';
-import { createRestoredClusterId, chooseRestoredIndex } from '../../src/toolkit/host/index.js';
+import { seededRandom, stableHash } from '../../../src/toolkit/base/index.js';
+import { createRestoredClusterId, chooseRestoredIndex } from '../../../src/toolkit/host/index.js';
 
 const NOW_MS = Date.UTC(2030, 0);
 

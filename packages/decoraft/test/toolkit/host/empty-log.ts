@@ -7,7 +7,7 @@ import {
   type LogStore,
   NO_NODE,
   toTerm,
-} from '../../src/toolkit/raft/index.js';
+} from '../../../src/toolkit/raft/index.js';
 
 /** An initially empty log that records appended batches. */
 export class EmptyLog implements LogStore {

@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
-import { GroupState, MemberDirectory } from '../../src/toolkit/host/index.js';
-import { toIndex, type StoredSnapshot, toTerm } from '../../src/toolkit/raft/index.js';
-import { decodeValue, encodeValue } from '../../src/toolkit/rpc/index.js';
-import { Replica } from '../../src/toolkit/state-machine/index.js';
+import { GroupState, MemberDirectory } from '../../../src/toolkit/host/index.js';
+import { toIndex, type StoredSnapshot, toTerm } from '../../../src/toolkit/raft/index.js';
+import { decodeValue, encodeValue } from '../../../src/toolkit/rpc/index.js';
+import { Replica } from '../../../src/toolkit/state-machine/index.js';
 import { EmptyLog } from './empty-log.js';
 
 /**

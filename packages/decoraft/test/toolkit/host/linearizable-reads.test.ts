@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, it } from 'vitest';
-import { LinearizableReads } from '../../src/toolkit/host/node/linearizable-reads.js';
-import type { ReadProof } from '../../src/toolkit/raft/index.js';
+import { LinearizableReads } from '../../../src/toolkit/host/node/linearizable-reads.js';
+import type { ReadProof } from '../../../src/toolkit/raft/index.js';
 
 const LIMIT = 100;
 const FIRST = 1_000;

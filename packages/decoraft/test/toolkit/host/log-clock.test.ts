@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { VirtualClock } from '../../src/toolkit/base/index.js';
-import { LogClock } from '../../src/toolkit/host/common/log-clock.js';
-import { type Message, nodeId, toTerm } from '../../src/toolkit/raft/index.js';
+import { VirtualClock } from '../../../src/toolkit/base/index.js';
+import { LogClock } from '../../../src/toolkit/host/common/log-clock.js';
+import { type Message, nodeId, toTerm } from '../../../src/toolkit/raft/index.js';
 
 const HOUR_MS = 3_600_000;
 const START_MS = 100 * HOUR_MS;

@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, it } from 'vitest';
-import { createDeferred, type Deferred, noopLogger, VirtualClock } from '../../src/toolkit/base/index.js';
-import { LogTimeAdvancer } from '../../src/toolkit/host/node/log-time-advancer.js';
-import type { Proposal } from '../../src/toolkit/protocol/index.js';
+import { createDeferred, type Deferred, noopLogger, VirtualClock } from '../../../src/toolkit/base/index.js';
+import { LogTimeAdvancer } from '../../../src/toolkit/host/node/log-time-advancer.js';
+import type { Proposal } from '../../../src/toolkit/protocol/index.js';
 
 class Node {
   isLeader = true;

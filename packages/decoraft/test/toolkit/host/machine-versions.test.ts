@@ -1,12 +1,12 @@
 import { describe, expect, it } from 'vitest';
-import { hasPendingUpgrades, planUpgrades } from '../../src/toolkit/host/duties/machine-versions.js';
+import { hasPendingUpgrades, planUpgrades } from '../../../src/toolkit/host/duties/machine-versions.js';
 import {
   decodeSupportedVersions,
   encodeSupportedVersions,
   type LocalSupportedVersion,
   type SupportedVersion,
-} from '../../src/toolkit/host/members/supported-versions.js';
-import type { MachineId } from '../../src/toolkit/protocol/index.js';
+} from '../../../src/toolkit/host/members/supported-versions.js';
+import type { MachineId } from '../../../src/toolkit/protocol/index.js';
 
 const machine = 7 as MachineId;
 const own = (version: number, table = `t${version}`, id = machine): LocalSupportedVersion => ({

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
-import { listMembers, MemberDirectory } from '../../src/toolkit/host/index.js';
-import { checkJoining } from '../../src/toolkit/host/common/members.js';
-import { decodeMembershipSnapshot, memberRecord } from '../../src/toolkit/protocol/index.js';
-import { createConfiguration, nodeId } from '../../src/toolkit/raft/index.js';
+import { listMembers, MemberDirectory } from '../../../src/toolkit/host/index.js';
+import { checkJoining } from '../../../src/toolkit/host/common/members.js';
+import { decodeMembershipSnapshot, memberRecord } from '../../../src/toolkit/protocol/index.js';
+import { createConfiguration, nodeId } from '../../../src/toolkit/raft/index.js';
 
 const [a, b, c, d] = ['a', 'b', 'c', 'd'].map(nodeId) as [
   ReturnType<typeof nodeId>,

@@ -1,11 +1,11 @@
 import { beforeEach, describe, expect, it } from 'vitest';
-import { noopLogger } from '../../src/toolkit/base/index.js';
-import { DEFAULT_SETTINGS, MemberDirectory } from '../../src/toolkit/host/index.js';
+import { noopLogger } from '../../../src/toolkit/base/index.js';
+import { DEFAULT_SETTINGS, MemberDirectory } from '../../../src/toolkit/host/index.js';
 import {
   MembershipChanger,
   type MembershipChangerOptions,
-} from '../../src/toolkit/host/members/membership-changer.js';
-import { memberRecord, type MembershipUpdate } from '../../src/toolkit/protocol/index.js';
+} from '../../../src/toolkit/host/members/membership-changer.js';
+import { memberRecord, type MembershipUpdate } from '../../../src/toolkit/protocol/index.js';
 import {
   createConfiguration,
   type Index,
@@ -14,7 +14,7 @@ import {
   type RaftStatus,
   type SingleChange,
   type Term,
-} from '../../src/toolkit/raft/index.js';
+} from '../../../src/toolkit/raft/index.js';
 
 type Peer = RaftStatus['progress'][number];
 

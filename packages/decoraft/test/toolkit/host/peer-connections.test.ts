@@ -1,9 +1,9 @@
 import { expect, onTestFinished, test } from 'vitest';
-import { seededRandom, noopLogger, VirtualClock } from '../../src/toolkit/base/index.js';
-import { PeerConnections } from '../../src/toolkit/host/peers/peer-connections.js';
-import { GROUP_METHOD } from '../../src/toolkit/protocol/index.js';
-import { ChannelPool, memoryNetwork, methodId, serviceId } from '../../src/toolkit/rpc/index.js';
-import { RpcServer } from '../../src/toolkit/rpc/server/index.js';
+import { seededRandom, noopLogger, VirtualClock } from '../../../src/toolkit/base/index.js';
+import { PeerConnections } from '../../../src/toolkit/host/peers/peer-connections.js';
+import { GROUP_METHOD } from '../../../src/toolkit/protocol/index.js';
+import { ChannelPool, memoryNetwork, methodId, serviceId } from '../../../src/toolkit/rpc/index.js';
+import { RpcServer } from '../../../src/toolkit/rpc/server/index.js';
 
 const ADDRESS = 'peer:1';
 const GROUP = serviceId('group');

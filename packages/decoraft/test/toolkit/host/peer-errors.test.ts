@@ -5,17 +5,17 @@ import {
   mayBeInLog,
   NO_BYTES,
   systemClock,
-} from '../../src/toolkit/base/index.js';
-import { callPeer, type Channels } from '../../src/toolkit/host/index.js';
-import { LeaderForwarder } from '../../src/toolkit/host/services/leader-forwarder.js';
+} from '../../../src/toolkit/base/index.js';
+import { callPeer, type Channels } from '../../../src/toolkit/host/index.js';
+import { LeaderForwarder } from '../../../src/toolkit/host/services/leader-forwarder.js';
 import {
   type CallContext,
   ChannelPool,
   type Dialer,
   memoryNetwork,
   serviceId,
-} from '../../src/toolkit/rpc/index.js';
-import { RpcServer } from '../../src/toolkit/rpc/server/index.js';
+} from '../../../src/toolkit/rpc/index.js';
+import { RpcServer } from '../../../src/toolkit/rpc/server/index.js';
 
 const ADDRESS = 'peer:1';
 const LEADER = { leaderAddress: ADDRESS };

@@ -1,7 +1,7 @@
 import { beforeEach, expect, it } from 'vitest';
-import { VirtualClock } from '../../src/toolkit/base/index.js';
-import { PeerOutbox } from '../../src/toolkit/host/peers/peers.js';
-import { type Message, nodeId, toIndex, toTerm } from '../../src/toolkit/raft/index.js';
+import { VirtualClock } from '../../../src/toolkit/base/index.js';
+import { PeerOutbox } from '../../../src/toolkit/host/peers/peers.js';
+import { type Message, nodeId, toIndex, toTerm } from '../../../src/toolkit/raft/index.js';
 
 const [index, term] = [toIndex(1), toTerm(1)];
 const envelope = { from: nodeId('a'), to: nodeId('b'), term };

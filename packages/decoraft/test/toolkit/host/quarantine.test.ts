@@ -1,7 +1,7 @@
 import { beforeEach, expect, it } from 'vitest';
-import type { CallIdentity } from '../../src/toolkit/base/index.js';
-import { Quarantine } from '../../src/toolkit/host/containment/quarantine.js';
-import type { FailedCall } from '../../src/toolkit/protocol/index.js';
+import type { CallIdentity } from '../../../src/toolkit/base/index.js';
+import { Quarantine } from '../../../src/toolkit/host/containment/quarantine.js';
+import type { FailedCall } from '../../../src/toolkit/protocol/index.js';
 
 const method = 'carts.add';
 const mallory = { method, user: 'mallory', key: 'lobby' };

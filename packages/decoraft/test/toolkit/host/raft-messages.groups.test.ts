@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { DecoraftError, seededRandom } from '../../src/toolkit/base/index.js';
-import { decodeGroupMessages, encodeGroupMessages } from '../../src/toolkit/host/peers/raft-messages.js';
+import { DecoraftError, seededRandom } from '../../../src/toolkit/base/index.js';
+import { decodeGroupMessages, encodeGroupMessages } from '../../../src/toolkit/host/peers/raft-messages.js';
 
 const messages = [
   { service: 1, payload: new Uint8Array([1, 2, 3]) },

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { decodeMessage, encodeMessage } from '../../src/toolkit/host/index.js';
-import { type Index, type Message, nodeId, type Term } from '../../src/toolkit/raft/index.js';
+import { decodeMessage, encodeMessage } from '../../../src/toolkit/host/index.js';
+import { type Index, type Message, nodeId, type Term } from '../../../src/toolkit/raft/index.js';
 
 const envelope = { from: nodeId('a'), to: nodeId('b'), term: 7 as Term };
 const at = (value: number): Index => value as Index;

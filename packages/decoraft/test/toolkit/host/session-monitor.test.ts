@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { SessionMonitor } from '../../src/toolkit/host/duties/session-monitor.js';
-import type { SessionId } from '../../src/toolkit/protocol/index.js';
+import { SessionMonitor } from '../../../src/toolkit/host/duties/session-monitor.js';
+import type { SessionId } from '../../../src/toolkit/protocol/index.js';
 
 const one = { id: 1 as SessionId, timeoutMs: 100 };
 const two = { id: 2 as SessionId, timeoutMs: 500 };

@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, it } from 'vitest';
-import { createDeferred, type Deferred } from '../../src/toolkit/base/index.js';
-import { SessionSequencer } from '../../src/toolkit/host/services/session-sequencer.js';
-import type { RequestId, SessionId } from '../../src/toolkit/protocol/index.js';
+import { createDeferred, type Deferred } from '../../../src/toolkit/base/index.js';
+import { SessionSequencer } from '../../../src/toolkit/host/services/session-sequencer.js';
+import type { RequestId, SessionId } from '../../../src/toolkit/protocol/index.js';
 
 const bytes = new Uint8Array(0);
 const at = (sequence: number, acknowledged = 0, session = 7): RequestId => ({

@@ -3,7 +3,7 @@ import {
   DEFAULT_SETTINGS,
   type HostSettings,
   resolveSettings,
-} from '../../src/toolkit/host/common/settings.js';
+} from '../../../src/toolkit/host/common/settings.js';
 
 const NUMBERS = Object.entries(DEFAULT_SETTINGS).flatMap(([name, value]) =>
   typeof value === 'number' ? [name] : [],

@@ -1,12 +1,12 @@
 import { setImmediate } from 'node:timers/promises';
 import { beforeEach, describe, expect, it } from 'vitest';
-import { DecoraftError, noopLogger, PendingWaits, VirtualClock } from '../../src/toolkit/base/index.js';
-import type { Channels } from '../../src/toolkit/host/index.js';
+import { DecoraftError, noopLogger, PendingWaits, VirtualClock } from '../../../src/toolkit/base/index.js';
+import type { Channels } from '../../../src/toolkit/host/index.js';
 import {
   decodeSnapshotOffer,
   decodeSnapshotRequest,
-} from '../../src/toolkit/host/snapshots/snapshot-messages.js';
-import { SnapshotReceiver, SnapshotSender } from '../../src/toolkit/host/snapshots/snapshot-transfer.js';
+} from '../../../src/toolkit/host/snapshots/snapshot-messages.js';
+import { SnapshotReceiver, SnapshotSender } from '../../../src/toolkit/host/snapshots/snapshot-transfer.js';
 import {
   createConfiguration,
   type Entry,
@@ -17,9 +17,9 @@ import {
   type RaftStatus,
   type SnapshotMetadata,
   type Term,
-} from '../../src/toolkit/raft/index.js';
-import type { Channel } from '../../src/toolkit/rpc/index.js';
-import { memoryStorage } from '../../src/toolkit/storage/index.js';
+} from '../../../src/toolkit/raft/index.js';
+import type { Channel } from '../../../src/toolkit/rpc/index.js';
+import { memoryStorage } from '../../../src/toolkit/storage/index.js';
 
 const DATA = Uint8Array.from({ length: 1_000_000 }, (_, at) => at % 251);
 const SNAPSHOT: SnapshotMetadata = {

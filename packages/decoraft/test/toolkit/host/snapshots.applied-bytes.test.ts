@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { seededRandom } from '../../src/toolkit/base/index.js';
-import { AppliedBytes } from '../../src/toolkit/host/snapshots/applied-bytes.js';
+import { seededRandom } from '../../../src/toolkit/base/index.js';
+import { AppliedBytes } from '../../../src/toolkit/host/snapshots/applied-bytes.js';
 
 const GRANULARITY = 100;
 

@@ -1,8 +1,8 @@
 import { beforeEach, describe, expect, it } from 'vitest';
-import { createDeferred, DecoraftError, noopLogger, VirtualClock } from '../../src/toolkit/base/index.js';
-import type { GroupStateView } from '../../src/toolkit/host/common/group-state.js';
-import { DEFAULT_SETTINGS, type HostSettings } from '../../src/toolkit/host/common/settings.js';
-import { SnapshotScheduler } from '../../src/toolkit/host/snapshots/snapshots.js';
+import { createDeferred, DecoraftError, noopLogger, VirtualClock } from '../../../src/toolkit/base/index.js';
+import type { GroupStateView } from '../../../src/toolkit/host/common/group-state.js';
+import { DEFAULT_SETTINGS, type HostSettings } from '../../../src/toolkit/host/common/settings.js';
+import { SnapshotScheduler } from '../../../src/toolkit/host/snapshots/snapshots.js';
 import {
   createConfiguration,
   type Entry,
@@ -10,8 +10,8 @@ import {
   type LogStore,
   nodeId,
   type Term,
-} from '../../src/toolkit/raft/index.js';
-import { memoryStorage } from '../../src/toolkit/storage/index.js';
+} from '../../../src/toolkit/raft/index.js';
+import { memoryStorage } from '../../../src/toolkit/storage/index.js';
 
 const CONFIGURATION = createConfiguration({ voters: [nodeId('a')] });
 const TERM = 1 as Term;

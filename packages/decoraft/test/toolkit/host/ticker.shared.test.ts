@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { VirtualClock } from '../../src/toolkit/base/index.js';
-import { SharedTicker } from '../../src/toolkit/host/common/ticker.js';
+import { VirtualClock } from '../../../src/toolkit/base/index.js';
+import { SharedTicker } from '../../../src/toolkit/host/common/ticker.js';
 
 type Tick = readonly [name: string, count: number, at: number | undefined];
 

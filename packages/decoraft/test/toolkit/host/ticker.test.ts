@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { VirtualClock } from '../../src/toolkit/base/index.js';
-import { Ticker } from '../../src/toolkit/host/common/ticker.js';
+import { VirtualClock } from '../../../src/toolkit/base/index.js';
+import { Ticker } from '../../../src/toolkit/host/common/ticker.js';
 
 /** A clock whose timers can be delayed while time passes, as in a busy process. */
 class LateClock extends VirtualClock {

@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { scaled } from '../../../../test/support/seeds.js';
-import { DecoraftError } from '../../src/toolkit/base/index.js';
-import { canonicalEncode, canonicalKey, parseCanonicalKey } from '../../src/toolkit/protocol/index.js';
+import { scaled } from '../../../../../test/support/seeds.js';
+import { DecoraftError } from '../../../src/toolkit/base/index.js';
+import { canonicalEncode, canonicalKey, parseCanonicalKey } from '../../../src/toolkit/protocol/index.js';
 
 const same = (left: unknown, right: unknown): boolean =>
   Buffer.from(canonicalEncode(left)).equals(Buffer.from(canonicalEncode(right)));

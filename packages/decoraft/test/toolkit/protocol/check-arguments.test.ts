@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { DecoraftError } from '../../src/toolkit/base/index.js';
-import { checkArguments, type Operation, type Schema } from '../../src/toolkit/protocol/index.js';
+import { DecoraftError } from '../../../src/toolkit/base/index.js';
+import { checkArguments, type Operation, type Schema } from '../../../src/toolkit/protocol/index.js';
 
 const tree: Schema = {
   kind: 'object',

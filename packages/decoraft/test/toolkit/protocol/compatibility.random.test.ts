@@ -1,15 +1,15 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { scaled } from '../../../../test/support/seeds.js';
-import { seededRandom } from '../../src/toolkit/base/index.js';
+import { scaled } from '../../../../../test/support/seeds.js';
+import { seededRandom } from '../../../src/toolkit/base/index.js';
 import {
   findSchemaDifferences,
   matchesSchema,
   type Schema,
   schemaText,
   type TypedSchema,
-} from '../../src/toolkit/protocol/index.js';
-import type { NamedTypes } from '../../src/toolkit/protocol/schema.js';
+} from '../../../src/toolkit/protocol/index.js';
+import type { NamedTypes } from '../../../src/toolkit/protocol/schema.js';
 import { NUMBERS, sample, STRINGS } from './support/sample.js';
 import { array, literal, number, object, reference, string, tuple, union, VOID } from './support/schemas.js';
 

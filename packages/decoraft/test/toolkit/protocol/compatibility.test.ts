@@ -6,7 +6,7 @@ import {
   findSchemaDifferences,
   type ParameterSchema,
   type Schema,
-} from '../../src/toolkit/protocol/index.js';
+} from '../../../src/toolkit/protocol/index.js';
 import { array, literal, number, object, reference, string, tuple, union, VOID } from './support/schemas.js';
 
 const BOOLEAN: Schema = { kind: 'boolean' };

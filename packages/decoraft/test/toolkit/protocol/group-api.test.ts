@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { decodeToken, encodeToken } from '../../src/toolkit/protocol/index.js';
+import { decodeToken, encodeToken } from '../../../src/toolkit/protocol/index.js';
 
 const TOKEN = { cluster: 0xdead_beef, service: 7, index: Number.MAX_SAFE_INTEGER } as const;
 

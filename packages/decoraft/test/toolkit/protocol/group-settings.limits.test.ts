@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { checkGroupLimits, DEFAULT_GROUP_LIMITS } from '../../src/toolkit/protocol/index.js';
+import { checkGroupLimits, DEFAULT_GROUP_LIMITS } from '../../../src/toolkit/protocol/index.js';
 
 it('group limits are integers from 1 to the largest encodable count', () => {
   expect(checkGroupLimits({ ...DEFAULT_GROUP_LIMITS })).toEqual(DEFAULT_GROUP_LIMITS);

@@ -4,7 +4,7 @@ import {
   decodeOperationTable,
   type Schema,
   encodeOperationTable,
-} from '../../src/toolkit/protocol/index.js';
+} from '../../../src/toolkit/protocol/index.js';
 
 const tableWith = (schema: Schema, types: OperationTable['types'] = {}): OperationTable => ({
   format: 1,

@@ -1,6 +1,6 @@
-import { matchesSchema, type Schema } from '../../src/toolkit/protocol/index.js';
+import { matchesSchema, type Schema } from '../../../src/toolkit/protocol/index.js';
 import { expect, it } from 'vitest';
-import { parseValue, toJson } from '../../src/toolkit/protocol/json-values.js';
+import { parseValue, toJson } from '../../../src/toolkit/protocol/json-values.js';
 
 const either: Schema = { kind: 'union', options: [{ kind: 'string' }, { kind: 'number' }] };
 

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
-import { DecoraftError } from '../../src/toolkit/base/index.js';
-import { argumentsHash, readArguments, type Schema } from '../../src/toolkit/protocol/index.js';
-import { decodeValue, encodeValue } from '../../src/toolkit/rpc/index.js';
+import { DecoraftError } from '../../../src/toolkit/base/index.js';
+import { argumentsHash, readArguments, type Schema } from '../../../src/toolkit/protocol/index.js';
+import { decodeValue, encodeValue } from '../../../src/toolkit/rpc/index.js';
 import type { RandomOperation } from './support/random-values.js';
 import { decodePositional } from './support/reference-decoder.js';
 import { encodePositional } from './support/reference-encoder.js';

@@ -1,8 +1,8 @@
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { getErrorMessage, type Random, seededRandom } from '../../src/toolkit/base/index.js';
-import { createArgumentsEncoder, readArguments } from '../../src/toolkit/protocol/index.js';
-import { decodeValue } from '../../src/toolkit/rpc/index.js';
+import { getErrorMessage, type Random, seededRandom } from '../../../src/toolkit/base/index.js';
+import { createArgumentsEncoder, readArguments } from '../../../src/toolkit/protocol/index.js';
+import { decodeValue } from '../../../src/toolkit/rpc/index.js';
 import { isSameValue } from '../rpc/support/same-value.js';
 import {
   disturbed,
@@ -13,7 +13,7 @@ import {
 } from './support/random-values.js';
 import { decodePositional } from './support/reference-decoder.js';
 import { encodePositional } from './support/reference-encoder.js';
-import { scaled } from '../../../../test/support/seeds.js';
+import { scaled } from '../../../../../test/support/seeds.js';
 
 test(
   'composed codecs agree with the reference on random types, values and forged bytes',

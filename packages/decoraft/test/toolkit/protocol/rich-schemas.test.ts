@@ -6,7 +6,7 @@ import {
   fromJson,
   parseSchema,
   schemaText,
-} from '../../src/toolkit/protocol/index.js';
+} from '../../../src/toolkit/protocol/index.js';
 
 const toTyped = (text: string) => ({ schema: parseSchema(text), types: {} });
 

@@ -9,7 +9,7 @@ import {
   resultHash,
   type Schema,
   schemaText,
-} from '../../src/toolkit/protocol/index.js';
+} from '../../../src/toolkit/protocol/index.js';
 import { array, literal, number, object, reference, string, tuple, union, VOID } from './support/schemas.js';
 
 const operation: Operation = {

@@ -1,13 +1,13 @@
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { seededRandom, stableHash } from '../../src/toolkit/base/index.js';
+import { seededRandom, stableHash } from '../../../src/toolkit/base/index.js';
 import {
   argumentsText,
   formatTable,
   type OperationTable,
   parseTable,
   type ServiceTable,
-} from '../../src/toolkit/protocol/index.js';
+} from '../../../src/toolkit/protocol/index.js';
 import { randomOperation } from './support/random-values.js';
 import { array, literal, number, object, reference, string, tuple, union, VOID } from './support/schemas.js';
 

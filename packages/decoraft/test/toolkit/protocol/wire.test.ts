@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { MalformedBytes } from '../../src/toolkit/base/index.js';
+import { MalformedBytes } from '../../../src/toolkit/base/index.js';
 import {
   CONSISTENCIES,
   decodeEventRecords,
@@ -33,7 +33,7 @@ import {
   type SessionId,
   encodeTimestampedProposal,
   type SubscriptionId,
-} from '../../src/toolkit/protocol/index.js';
+} from '../../../src/toolkit/protocol/index.js';
 
 const session = 7 as SessionId;
 const subscription = 9 as SubscriptionId;

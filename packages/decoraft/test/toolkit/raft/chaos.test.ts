@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { scaled } from '../../../../test/support/seeds.js';
+import { scaled } from '../../../../../test/support/seeds.js';
 import { Chaos, type Reached } from './support/chaos.js';
 
 const STEPS = 3000;

@@ -1,17 +1,17 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { DecoraftError } from '../../src/toolkit/base/index.js';
+import { DecoraftError } from '../../../src/toolkit/base/index.js';
 import {
   type Configuration,
   type ConfigurationChange,
   type NodeId,
   nodeId,
-} from '../../src/toolkit/raft/index.js';
+} from '../../../src/toolkit/raft/index.js';
 import {
   changeConfiguration,
   createConfiguration,
   isJoint,
-} from '../../src/toolkit/raft/configuration-change.js';
+} from '../../../src/toolkit/raft/configuration-change.js';
 import { changeFrom, configurationFrom, formatConfiguration } from './support/configuration-text.js';
 
 function after(from: string, ...changes: readonly string[]): string {

@@ -5,7 +5,7 @@ import {
   decodeConfigurationChange,
   encodeConfigurationChange,
   nodeId,
-} from '../../src/toolkit/raft/index.js';
+} from '../../../src/toolkit/raft/index.js';
 
 const anyChange: fc.Arbitrary<ConfigurationChange> = fc.record({
   transition: fc.constantFrom('auto' as const, 'joint-implicit' as const, 'joint-explicit' as const),

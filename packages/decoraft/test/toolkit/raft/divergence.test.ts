@@ -1,10 +1,10 @@
 import { describe, expect, test } from 'vitest';
-import { seededRandom } from '../../src/toolkit/base/index.js';
+import { seededRandom } from '../../../src/toolkit/base/index.js';
 import { Cluster, type ClusterOptions, bytes, getText } from './support/cluster.js';
 import type { Disk } from './support/memory-log.js';
 import { parseMessage } from './support/message-text.js';
 import type { Server } from './support/server.js';
-import { scaled } from '../../../../test/support/seeds.js';
+import { scaled } from '../../../../../test/support/seeds.js';
 
 const CORRUPTED = expect.objectContaining({ code: 'Corrupted' }) as Error;
 const OPTIONS: ClusterOptions = { checkQuorum: false, preVote: false };

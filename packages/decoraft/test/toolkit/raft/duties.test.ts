@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { InvariantViolation, seededRandom } from '../../src/toolkit/base/index.js';
+import { InvariantViolation, seededRandom } from '../../../src/toolkit/base/index.js';
 import {
   createConfiguration,
   toIndex,
@@ -8,7 +8,7 @@ import {
   Raft,
   type RaftOptions,
   toTerm,
-} from '../../src/toolkit/raft/index.js';
+} from '../../../src/toolkit/raft/index.js';
 import { bytes, Cluster, to } from './support/cluster.js';
 import { changeFrom } from './support/configuration-text.js';
 import { EMPTY_DISK, MemoryLog } from './support/memory-log.js';

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { seededRandom } from '../../src/toolkit/base/index.js';
+import { seededRandom } from '../../../src/toolkit/base/index.js';
 import {
   createConfiguration,
   toIndex,
@@ -7,7 +7,7 @@ import {
   NO_NODE,
   nodeId,
   toTerm,
-} from '../../src/toolkit/raft/index.js';
+} from '../../../src/toolkit/raft/index.js';
 import { Cluster, type ClusterOptions } from './support/cluster.js';
 import type { Disk } from './support/memory-log.js';
 import { parseMessage } from './support/message-text.js';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { nodeId } from '../../src/toolkit/raft/index.js';
+import { nodeId } from '../../../src/toolkit/raft/index.js';
 import { bytes, Cluster } from './support/cluster.js';
 
 function leadByA(names = 'abc'): Cluster {

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { Inflights } from '../../src/toolkit/raft/inflights.js';
+import { Inflights } from '../../../src/toolkit/raft/inflights.js';
 
 test('the contents always match a plain list, however batches are added and freed', () => {
   const step = fc.oneof(

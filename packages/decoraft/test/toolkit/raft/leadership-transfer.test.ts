@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { nodeId } from '../../src/toolkit/raft/index.js';
+import { nodeId } from '../../../src/toolkit/raft/index.js';
 import { bytes, Cluster, to } from './support/cluster.js';
 import { changeFrom, configurationFrom } from './support/configuration-text.js';
 import { parseMessage } from './support/message-text.js';

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { scaled } from '../../../../test/support/seeds.js';
-import { type Random, seededRandom } from '../../src/toolkit/base/index.js';
-import type { Message } from '../../src/toolkit/raft/index.js';
+import { scaled } from '../../../../../test/support/seeds.js';
+import { type Random, seededRandom } from '../../../src/toolkit/base/index.js';
+import type { Message } from '../../../src/toolkit/raft/index.js';
 import { bytes, Cluster } from './support/cluster.js';
 import { changeFrom } from './support/configuration-text.js';
 import type { Server } from './support/server.js';

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { nodeId } from '../../src/toolkit/raft/index.js';
-import { getLeaseTicks } from '../../src/toolkit/raft/lease.js';
+import { nodeId } from '../../../src/toolkit/raft/index.js';
+import { getLeaseTicks } from '../../../src/toolkit/raft/lease.js';
 import { Cluster } from './support/cluster.js';
 import { changeFrom } from './support/configuration-text.js';
 import { parseMessage } from './support/message-text.js';

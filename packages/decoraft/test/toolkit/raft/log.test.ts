@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
-import { InvariantViolation, seededRandom } from '../../src/toolkit/base/index.js';
-import { type Entry, toIndex, toTerm } from '../../src/toolkit/raft/index.js';
-import { RaftLog } from '../../src/toolkit/raft/log.js';
+import { InvariantViolation, seededRandom } from '../../../src/toolkit/base/index.js';
+import { type Entry, toIndex, toTerm } from '../../../src/toolkit/raft/index.js';
+import { RaftLog } from '../../../src/toolkit/raft/log.js';
 import { bytes } from './support/cluster.js';
 import { EMPTY_DISK, MemoryLog } from './support/memory-log.js';
 

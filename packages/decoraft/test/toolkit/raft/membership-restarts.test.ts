@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { seededRandom } from '../../src/toolkit/base/index.js';
+import { seededRandom } from '../../../src/toolkit/base/index.js';
 import { Draw } from './support/chaos-draw.js';
 import { bytes, Cluster } from './support/cluster.js';
 import { changeFrom } from './support/configuration-text.js';

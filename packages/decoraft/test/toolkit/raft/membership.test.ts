@@ -6,7 +6,7 @@ import {
   toIndex,
   type Message,
   nodeId,
-} from '../../src/toolkit/raft/index.js';
+} from '../../../src/toolkit/raft/index.js';
 import { bytes, Cluster } from './support/cluster.js';
 import { changeFrom, configurationFrom, formatConfiguration } from './support/configuration-text.js';
 import type { Server } from './support/server.js';

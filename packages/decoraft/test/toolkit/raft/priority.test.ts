@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { seededRandom } from '../../src/toolkit/base/index.js';
-import { nodeId } from '../../src/toolkit/raft/index.js';
+import { seededRandom } from '../../../src/toolkit/base/index.js';
+import { nodeId } from '../../../src/toolkit/raft/index.js';
 import { bytes, Cluster } from './support/cluster.js';
 import { parseMessage } from './support/message-text.js';
 

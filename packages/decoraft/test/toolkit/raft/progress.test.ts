@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { toIndex } from '../../src/toolkit/raft/index.js';
-import { Progress } from '../../src/toolkit/raft/progress.js';
+import { toIndex } from '../../../src/toolkit/raft/index.js';
+import { Progress } from '../../../src/toolkit/raft/progress.js';
 
 const LIMITS = { maxMessages: 2, maxBytes: 10 };
 const at = toIndex;

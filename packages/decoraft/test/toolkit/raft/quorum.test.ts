@@ -6,7 +6,7 @@ import {
   majorityIndex,
   getMajority,
   voteResult,
-} from '../../src/toolkit/raft/quorum.js';
+} from '../../../src/toolkit/raft/quorum.js';
 
 describe('a majority', () => {
   test.each([

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import type { Message } from '../../src/toolkit/raft/index.js';
+import type { Message } from '../../../src/toolkit/raft/index.js';
 import { Cluster, to } from './support/cluster.js';
 import { parseMessage } from './support/message-text.js';
 

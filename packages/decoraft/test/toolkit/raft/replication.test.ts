@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { DecoraftError } from '../../src/toolkit/base/index.js';
-import { type AppendRequest, toIndex, type Message } from '../../src/toolkit/raft/index.js';
+import { DecoraftError } from '../../../src/toolkit/base/index.js';
+import { type AppendRequest, toIndex, type Message } from '../../../src/toolkit/raft/index.js';
 import { bytes, Cluster, getText, to } from './support/cluster.js';
 import { parseMessage } from './support/message-text.js';
 import type { Server } from './support/server.js';

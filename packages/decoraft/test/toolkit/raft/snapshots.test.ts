@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { seededRandom } from '../../src/toolkit/base/index.js';
+import { seededRandom } from '../../../src/toolkit/base/index.js';
 import {
   encodeConfigurationChange,
   type Entry,
@@ -11,7 +11,7 @@ import {
   Raft,
   type Ready,
   toTerm,
-} from '../../src/toolkit/raft/index.js';
+} from '../../../src/toolkit/raft/index.js';
 import { bytes, Cluster, getText, to } from './support/cluster.js';
 import { changeFrom, configurationFrom, formatConfiguration } from './support/configuration-text.js';
 import type { Image } from './support/machine.js';

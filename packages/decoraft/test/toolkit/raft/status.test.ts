@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { nodeId } from '../../src/toolkit/raft/index.js';
+import { nodeId } from '../../../src/toolkit/raft/index.js';
 import { bytes, Cluster } from './support/cluster.js';
 import { configurationFrom } from './support/configuration-text.js';
 

@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import type { KeyPart, KeyRange } from '../../src/toolkit/base/index.js';
-import { compareKeys, formatRowKey, parseRowKey } from '../../src/toolkit/protocol/index.js';
-import { decodeKey, encodeKey, Intervals, toRowRange } from '../../src/toolkit/rows/index.js';
+import type { KeyPart, KeyRange } from '../../../src/toolkit/base/index.js';
+import { compareKeys, formatRowKey, parseRowKey } from '../../../src/toolkit/protocol/index.js';
+import { decodeKey, encodeKey, Intervals, toRowRange } from '../../../src/toolkit/rows/index.js';
 
 type Key = readonly KeyPart[];
 

@@ -1,12 +1,12 @@
 import { expect, it, vi } from 'vitest';
-import { ByteWriter, seededRandom } from '../../src/toolkit/base/index.js';
+import { ByteWriter, seededRandom } from '../../../src/toolkit/base/index.js';
 import {
   CacheBudget,
   getRangeAfter,
   GroupRows,
   type MachineRow,
   MemoryDatabase,
-} from '../../src/toolkit/rows/index.js';
+} from '../../../src/toolkit/rows/index.js';
 import { EVERYTHING, toBytes } from './support.js';
 
 const toKey = (number: number): string => `k${String(number).padStart(5, '0')}`;

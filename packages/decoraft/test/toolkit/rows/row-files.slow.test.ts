@@ -2,8 +2,8 @@ import { randomBytes } from 'node:crypto';
 import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it, vi } from 'vitest';
-import { readLog } from '../../src/toolkit/storage/index.js';
-import { SimulatedDisk } from '../../src/toolkit/storage/simulated.js';
+import { readLog } from '../../../src/toolkit/storage/index.js';
+import { SimulatedDisk } from '../../../src/toolkit/storage/simulated.js';
 import { createDescription, snapshot } from '../storage/support/snapshots.js';
 import { createDirectory, EVERYTHING, openRows, show, toBytes } from './support.js';
 

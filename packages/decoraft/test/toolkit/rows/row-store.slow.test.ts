@@ -1,14 +1,14 @@
 import { setImmediate } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
-import { ByteWriter, concatBytes, seededRandom } from '../../src/toolkit/base/index.js';
+import { ByteWriter, concatBytes, seededRandom } from '../../../src/toolkit/base/index.js';
 import {
   type DeferredRow,
   GroupRows,
   type MachineRows,
   MemoryDatabase,
-} from '../../src/toolkit/rows/index.js';
-import { Gaps } from '../../src/toolkit/storage/rows/gaps.js';
-import { SimulatedDisk } from '../../src/toolkit/storage/simulated.js';
+} from '../../../src/toolkit/rows/index.js';
+import { Gaps } from '../../../src/toolkit/storage/rows/gaps.js';
+import { SimulatedDisk } from '../../../src/toolkit/storage/simulated.js';
 import { createDirectory, EVERYTHING, openRows, show, toBytes } from './support.js';
 
 type Model = Map<string, string>;

@@ -2,10 +2,10 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { onTestFinished } from 'vitest';
-import { NO_BYTES, type Row } from '../../src/toolkit/base/index.js';
-import { nodeId, type StoredSnapshot, toIndex, toTerm } from '../../src/toolkit/raft/index.js';
-import { GroupRows, RowTotals, type RowView } from '../../src/toolkit/rows/index.js';
-import { type Disk, durableStorage, nodeDisk, type OpenOptions } from '../../src/toolkit/storage/index.js';
+import { NO_BYTES, type Row } from '../../../src/toolkit/base/index.js';
+import { nodeId, type StoredSnapshot, toIndex, toTerm } from '../../../src/toolkit/raft/index.js';
+import { GroupRows, RowTotals, type RowView } from '../../../src/toolkit/rows/index.js';
+import { type Disk, durableStorage, nodeDisk, type OpenOptions } from '../../../src/toolkit/storage/index.js';
 import { metadata, read, toChunks } from '../storage/support/snapshots.js';
 
 export const EVERYTHING = { from: '', to: '\xff' };

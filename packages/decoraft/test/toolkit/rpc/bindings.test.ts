@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test } from 'vitest';
-import { contextVariable, CALL_METADATA } from '../../src/toolkit/base/index.js';
+import { contextVariable, CALL_METADATA } from '../../../src/toolkit/base/index.js';
 import {
   callFunction,
   memoryNetwork,
@@ -7,10 +7,10 @@ import {
   openChannel,
   serviceId,
   createFunctionService,
-} from '../../src/toolkit/rpc/index.js';
-import { RpcServer, type ServerInterceptor } from '../../src/toolkit/rpc/server/index.js';
+} from '../../../src/toolkit/rpc/index.js';
+import { RpcServer, type ServerInterceptor } from '../../../src/toolkit/rpc/server/index.js';
 import { bytes, oneWay, Rig, stream, turn, unary, until } from './support/rig.js';
-import { runPure } from '../../src/toolkit/state-machine/index.js';
+import { runPure } from '../../../src/toolkit/state-machine/index.js';
 
 const tenant = (): string | undefined => CALL_METADATA.get()['tenant'];
 

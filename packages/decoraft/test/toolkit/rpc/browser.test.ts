@@ -1,8 +1,8 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { WebSocket, WebSocketServer } from 'ws';
-import { methodId, openChannel, serviceId, webSocketDialer } from '../../src/toolkit/rpc/index.js';
-import { RpcServer } from '../../src/toolkit/rpc/server/index.js';
+import { methodId, openChannel, serviceId, webSocketDialer } from '../../../src/toolkit/rpc/index.js';
+import { RpcServer } from '../../../src/toolkit/rpc/server/index.js';
 import { bytes, echoService, rejection } from './support/rig.js';
 
 /** Every file of this layer that `index.ts` imports, directly or indirectly, by its path. */
@@ -27,7 +27,7 @@ class RecordingWebSocket extends WebSocket {
 
 describe('the client in a browser', () => {
   test('imports nothing from Node or ws', () => {
-    const files = reachable(new URL('../../src/toolkit/rpc/index.ts', import.meta.url));
+    const files = reachable(new URL('../../../src/toolkit/rpc/index.ts', import.meta.url));
     expect(files.size).toBeGreaterThan(10);
     for (const [path, source] of files) {
       const code = source.replace(/\/\*[\s\S]*?\*\/|\/\/.*/g, '');

@@ -1,7 +1,7 @@
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { createDeferred, DecoraftError, VirtualClock } from '../../src/toolkit/base/index.js';
-import type { CallContext } from '../../src/toolkit/rpc/index.js';
+import { createDeferred, DecoraftError, VirtualClock } from '../../../src/toolkit/base/index.js';
+import type { CallContext } from '../../../src/toolkit/rpc/index.js';
 import {
   bidirectionalStream,
   bytes,

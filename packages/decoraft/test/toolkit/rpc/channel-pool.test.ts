@@ -1,6 +1,6 @@
 import { getEventListeners } from 'node:events';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { backoff, seededRandom, VirtualClock } from '../../src/toolkit/base/index.js';
+import { backoff, seededRandom, VirtualClock } from '../../../src/toolkit/base/index.js';
 import {
   ChannelPool,
   type ChannelPoolOptions,
@@ -8,8 +8,8 @@ import {
   memoryNetwork,
   methodId,
   serviceId,
-} from '../../src/toolkit/rpc/index.js';
-import { RpcServer } from '../../src/toolkit/rpc/server/index.js';
+} from '../../../src/toolkit/rpc/index.js';
+import { RpcServer } from '../../../src/toolkit/rpc/server/index.js';
 import { bytes, echoService, rejection, turn, until } from './support/rig.js';
 
 const ADDRESS = 'node-a:2100';

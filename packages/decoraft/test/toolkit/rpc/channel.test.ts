@@ -5,14 +5,14 @@ import {
   type Deferred,
   type Logger,
   VirtualClock,
-} from '../../src/toolkit/base/index.js';
+} from '../../../src/toolkit/base/index.js';
 import {
   type CallContext,
   defaultLimits,
   type Dialer,
   memoryNetwork,
   openChannel,
-} from '../../src/toolkit/rpc/index.js';
+} from '../../../src/toolkit/rpc/index.js';
 import { bytes, echo, oneWay, rejection, Rig, turn, unary, until } from './support/rig.js';
 import { transports } from './support/transports.js';
 

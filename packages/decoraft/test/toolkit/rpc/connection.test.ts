@@ -1,5 +1,5 @@
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { VirtualClock } from '../../src/toolkit/base/index.js';
+import { VirtualClock } from '../../../src/toolkit/base/index.js';
 import {
   type Dialer,
   memoryNetwork,
@@ -7,10 +7,10 @@ import {
   methodId,
   openChannel,
   serviceId,
-} from '../../src/toolkit/rpc/index.js';
-import { KeepAlive } from '../../src/toolkit/rpc/connection.js';
-import { PulseWatch } from '../../src/toolkit/rpc/pulses.js';
-import { RpcServer } from '../../src/toolkit/rpc/server/index.js';
+} from '../../../src/toolkit/rpc/index.js';
+import { KeepAlive } from '../../../src/toolkit/rpc/connection.js';
+import { PulseWatch } from '../../../src/toolkit/rpc/pulses.js';
+import { RpcServer } from '../../../src/toolkit/rpc/server/index.js';
 import { bytes, rejection, turn, unary } from './support/rig.js';
 
 describe('a keep-alive', () => {

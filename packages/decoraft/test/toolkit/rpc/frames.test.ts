@@ -1,8 +1,8 @@
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { ByteReader, MalformedBytes } from '../../src/toolkit/base/index.js';
-import { decodeMetadata, encodeMetadata } from '../../src/toolkit/rpc/channel.js';
-import { formatAddress, parseAddress } from '../../src/toolkit/rpc/connection.js';
+import { ByteReader, MalformedBytes } from '../../../src/toolkit/base/index.js';
+import { decodeMetadata, encodeMetadata } from '../../../src/toolkit/rpc/channel.js';
+import { formatAddress, parseAddress } from '../../../src/toolkit/rpc/connection.js';
 import {
   type Frame,
   readFrames,
@@ -10,7 +10,7 @@ import {
   writeCredit,
   writePayload,
   writeRequest,
-} from '../../src/toolkit/rpc/frames.js';
+} from '../../../src/toolkit/rpc/frames.js';
 import { message } from './support/raw-client.js';
 
 const id = fc.integer({ min: 0, max: 0xffff_ffff });

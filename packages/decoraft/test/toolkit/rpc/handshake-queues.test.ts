@@ -1,10 +1,10 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, it, vi } from 'vitest';
-import { createDeferred, VirtualClock } from '../../src/toolkit/base/index.js';
+import { createDeferred, VirtualClock } from '../../../src/toolkit/base/index.js';
 import {
   ClientHandshakeQueue,
   ServerHandshakeQueue,
-} from '../../src/toolkit/rpc/security/handshake-queues.js';
+} from '../../../src/toolkit/rpc/security/handshake-queues.js';
 
 it('a server starts one handshake per turn, the newest first, and none that was removed', async () => {
   const queue = new ServerHandshakeQueue(new VirtualClock());

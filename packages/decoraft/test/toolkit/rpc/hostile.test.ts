@@ -8,7 +8,7 @@ import {
   createDeferred,
   type Logger,
   VirtualClock,
-} from '../../src/toolkit/base/index.js';
+} from '../../../src/toolkit/base/index.js';
 import {
   callFunction,
   createFunctionService,
@@ -17,7 +17,7 @@ import {
   openChannel,
   type RpcLimits,
   serviceId,
-} from '../../src/toolkit/rpc/index.js';
+} from '../../../src/toolkit/rpc/index.js';
 import {
   decodeError,
   type FrameSink,
@@ -29,9 +29,9 @@ import {
   writeHello,
   writePayload,
   writeRequest,
-} from '../../src/toolkit/rpc/frames.js';
-import { defaultLimits } from '../../src/toolkit/rpc/limits.js';
-import { RpcServer } from '../../src/toolkit/rpc/server/index.js';
+} from '../../../src/toolkit/rpc/frames.js';
+import { defaultLimits } from '../../../src/toolkit/rpc/limits.js';
+import { RpcServer } from '../../../src/toolkit/rpc/server/index.js';
 import { handshake, message, RawClient } from './support/raw-client.js';
 import { bidirectionalStream, bytes, clientStream, rejection, stream, unary, until } from './support/rig.js';
 

@@ -1,5 +1,5 @@
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { DecoraftError, createDeferred, VirtualClock } from '../../src/toolkit/base/index.js';
+import { DecoraftError, createDeferred, VirtualClock } from '../../../src/toolkit/base/index.js';
 import {
   type CallContext,
   callFunction,
@@ -11,8 +11,8 @@ import {
   serviceId,
   createFunctionService,
   withContext,
-} from '../../src/toolkit/rpc/index.js';
-import { RpcServer, type ServerInterceptor } from '../../src/toolkit/rpc/server/index.js';
+} from '../../../src/toolkit/rpc/index.js';
+import { RpcServer, type ServerInterceptor } from '../../../src/toolkit/rpc/server/index.js';
 import { bytes, oneWay, rejection, Rig, stream, turn, unary } from './support/rig.js';
 
 interface World {

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { defaultLimits, resolveLimits, type RpcLimits } from '../../src/toolkit/rpc/limits.js';
+import { defaultLimits, resolveLimits, type RpcLimits } from '../../../src/toolkit/rpc/limits.js';
 
 it('a misspelt limit is refused', () => {
   expect(() => resolveLimits({ maxConections: 5 } as Partial<RpcLimits>)).toThrow(

@@ -1,9 +1,9 @@
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { scaled } from '../../../../test/support/seeds.js';
-import { DecoraftError, getErrorMessage } from '../../src/toolkit/base/index.js';
-import { decodeValue, encodeValue } from '../../src/toolkit/rpc/index.js';
-import { isUtf8 } from '../../src/toolkit/rpc/msgpack-validation.js';
+import { scaled } from '../../../../../test/support/seeds.js';
+import { DecoraftError, getErrorMessage } from '../../../src/toolkit/base/index.js';
+import { decodeValue, encodeValue } from '../../../src/toolkit/rpc/index.js';
+import { isUtf8 } from '../../../src/toolkit/rpc/msgpack-validation.js';
 import { isSameValue } from './support/same-value.js';
 
 const hex = (text: string) => new Uint8Array(Buffer.from(text.replaceAll(' ', ''), 'hex'));

@@ -1,6 +1,6 @@
 import { spawnSync } from 'node:child_process';
 import { expect, it } from 'vitest';
-import { decodeValue, encodeValue } from '../../src/toolkit/rpc/values.js';
+import { decodeValue, encodeValue } from '../../../src/toolkit/rpc/values.js';
 
 const toHex = (value: unknown): string => Buffer.from(encodeValue(value)).toString('hex');
 

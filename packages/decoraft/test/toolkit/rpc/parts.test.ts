@@ -1,10 +1,10 @@
 import * as fc from 'fast-check';
 import { expect, onTestFinished, test } from 'vitest';
-import { ByteWriter } from '../../src/toolkit/base/index.js';
-import { methodId, serviceId } from '../../src/toolkit/rpc/index.js';
-import { HAS_NUMBER, PART_KIND, writeRequest } from '../../src/toolkit/rpc/frames.js';
-import { isPart, PartJoiner, PartSender } from '../../src/toolkit/rpc/parts.js';
-import { RpcServer } from '../../src/toolkit/rpc/server/index.js';
+import { ByteWriter } from '../../../src/toolkit/base/index.js';
+import { methodId, serviceId } from '../../../src/toolkit/rpc/index.js';
+import { HAS_NUMBER, PART_KIND, writeRequest } from '../../../src/toolkit/rpc/frames.js';
+import { isPart, PartJoiner, PartSender } from '../../../src/toolkit/rpc/parts.js';
+import { RpcServer } from '../../../src/toolkit/rpc/server/index.js';
 import { RawClient } from './support/raw-client.js';
 import { unary, until } from './support/rig.js';
 

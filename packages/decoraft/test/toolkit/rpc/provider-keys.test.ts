@@ -1,7 +1,7 @@
 import { exportJWK, generateKeyPair } from 'jose';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { sleep, VirtualClock } from '../../src/toolkit/base/index.js';
-import { ProviderKeys } from '../../src/toolkit/rpc/security/provider-keys.js';
+import { sleep, VirtualClock } from '../../../src/toolkit/base/index.js';
+import { ProviderKeys } from '../../../src/toolkit/rpc/security/provider-keys.js';
 
 const ISSUER = 'https://login.test';
 const MINUTE_MS = 60_000;

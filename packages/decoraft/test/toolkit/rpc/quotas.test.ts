@@ -1,14 +1,14 @@
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { noopLogger, VirtualClock } from '../../src/toolkit/base/index.js';
+import { noopLogger, VirtualClock } from '../../../src/toolkit/base/index.js';
 import {
   callFunction,
   createFunctionService,
   memoryNetwork,
   openChannel,
-} from '../../src/toolkit/rpc/index.js';
-import { Accounts, type QuotasOption } from '../../src/toolkit/rpc/security/quotas.js';
-import { RpcServer, type RpcServerOptions } from '../../src/toolkit/rpc/server/index.js';
-import { WorkScheduler } from '../../src/toolkit/rpc/work-scheduler.js';
+} from '../../../src/toolkit/rpc/index.js';
+import { Accounts, type QuotasOption } from '../../../src/toolkit/rpc/security/quotas.js';
+import { RpcServer, type RpcServerOptions } from '../../../src/toolkit/rpc/server/index.js';
+import { WorkScheduler } from '../../../src/toolkit/rpc/work-scheduler.js';
 
 const ADA = { id: 'ada', roles: [] };
 

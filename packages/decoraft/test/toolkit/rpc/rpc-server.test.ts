@@ -1,6 +1,6 @@
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { WebSocket } from 'ws';
-import { createDeferred, DecoraftError, VirtualClock } from '../../src/toolkit/base/index.js';
+import { createDeferred, DecoraftError, VirtualClock } from '../../../src/toolkit/base/index.js';
 import {
   callFunction,
   createFunctionService,
@@ -9,8 +9,8 @@ import {
   methodId,
   openChannel,
   serviceId,
-} from '../../src/toolkit/rpc/index.js';
-import { RpcServer, type RpcServerOptions } from '../../src/toolkit/rpc/server/index.js';
+} from '../../../src/toolkit/rpc/index.js';
+import { RpcServer, type RpcServerOptions } from '../../../src/toolkit/rpc/server/index.js';
 import { bytes, echo, echoService, rejection, Rig, stream, turn, unary, until } from './support/rig.js';
 import { transports } from './support/transports.js';
 

@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
-import { noopLogger, systemClock, ThrottledLogger } from '../../src/toolkit/base/index.js';
-import { Accounts } from '../../src/toolkit/rpc/security/quotas.js';
-import { Seats } from '../../src/toolkit/rpc/security/seats.js';
-import { WorkScheduler } from '../../src/toolkit/rpc/work-scheduler.js';
+import { noopLogger, systemClock, ThrottledLogger } from '../../../src/toolkit/base/index.js';
+import { Accounts } from '../../../src/toolkit/rpc/security/quotas.js';
+import { Seats } from '../../../src/toolkit/rpc/security/seats.js';
+import { WorkScheduler } from '../../../src/toolkit/rpc/work-scheduler.js';
 
 it('a flood from one host displaces only its own connections', () => {
   const seats = new Seats(4);

@@ -1,4 +1,4 @@
-import type { RoleClaimOptions } from '../../src/toolkit/rpc/security/role-claims.js';
+import type { RoleClaimOptions } from '../../../src/toolkit/rpc/security/role-claims.js';
 import { exportJWK, generateKeyPair, type JWTPayload, SignJWT } from 'jose';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { connect as connectTls, createServer as createTlsServer } from 'node:tls';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { WebSocket } from 'ws';
-import { DecoraftError, VirtualClock } from '../../src/toolkit/base/index.js';
+import { DecoraftError, VirtualClock } from '../../../src/toolkit/base/index.js';
 import {
   callFunction,
   type Channel,
@@ -19,18 +19,18 @@ import {
   openChannel,
   webSocketDialer,
   withContext,
-} from '../../src/toolkit/rpc/index.js';
-import { parseAddress } from '../../src/toolkit/rpc/connection.js';
-import { createAuthority } from '../../src/toolkit/rpc/security/certificates.js';
-import { connectTls as connectVerified } from '../../src/toolkit/rpc/security/client-tls.js';
-import { deriveKeys } from '../../src/toolkit/rpc/security/keys.js';
+} from '../../../src/toolkit/rpc/index.js';
+import { parseAddress } from '../../../src/toolkit/rpc/connection.js';
+import { createAuthority } from '../../../src/toolkit/rpc/security/certificates.js';
+import { connectTls as connectVerified } from '../../../src/toolkit/rpc/security/client-tls.js';
+import { deriveKeys } from '../../../src/toolkit/rpc/security/keys.js';
 import {
   createSecret,
   createToken,
   getPin,
   RpcServer,
   type RpcServerOptions,
-} from '../../src/toolkit/rpc/server/index.js';
+} from '../../../src/toolkit/rpc/server/index.js';
 
 const [secret, otherSecret] = [createSecret(), createSecret()];
 const HOUR_MS = 3_600_000;

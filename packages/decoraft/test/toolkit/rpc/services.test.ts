@@ -1,11 +1,17 @@
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { DecoraftError, createDeferred, VirtualClock } from '../../src/toolkit/base/index.js';
-import { type Channel, methodId, openChannel, type Service, serviceId } from '../../src/toolkit/rpc/index.js';
+import { DecoraftError, createDeferred, VirtualClock } from '../../../src/toolkit/base/index.js';
+import {
+  type Channel,
+  methodId,
+  openChannel,
+  type Service,
+  serviceId,
+} from '../../../src/toolkit/rpc/index.js';
 import {
   RpcServer,
   type ServerInterceptor,
   type ServiceOptions,
-} from '../../src/toolkit/rpc/server/index.js';
+} from '../../../src/toolkit/rpc/server/index.js';
 import {
   bidirectionalStream,
   bytes,

@@ -1,6 +1,6 @@
 import { createServer } from 'node:net';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { createDeferred, DecoraftError } from '../../src/toolkit/base/index.js';
+import { createDeferred, DecoraftError } from '../../../src/toolkit/base/index.js';
 import {
   type CallContext,
   type Channel,
@@ -11,8 +11,8 @@ import {
   openChannel,
   serviceId,
   webSocketDialer,
-} from '../../src/toolkit/rpc/index.js';
-import { RpcServer, type RpcServerOptions } from '../../src/toolkit/rpc/server/index.js';
+} from '../../../src/toolkit/rpc/index.js';
+import { RpcServer, type RpcServerOptions } from '../../../src/toolkit/rpc/server/index.js';
 import {
   bidirectionalStream,
   bytes,

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { createDeferred, DecoraftError, VirtualClock } from '../../src/toolkit/base/index.js';
-import type { CallContext } from '../../src/toolkit/rpc/index.js';
+import { createDeferred, DecoraftError, VirtualClock } from '../../../src/toolkit/base/index.js';
+import type { CallContext } from '../../../src/toolkit/rpc/index.js';
 import { bytes, echo, rejection, Rig, stream, turn, until } from './support/rig.js';
 import { transports } from './support/transports.js';
 

@@ -1,12 +1,12 @@
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { createDeferred } from '../../src/toolkit/base/index.js';
+import { createDeferred } from '../../../src/toolkit/base/index.js';
 import {
   type AcceptedConnection,
   type Connection,
   type ConnectionEvents,
   defaultLimits,
   memoryNetwork,
-} from '../../src/toolkit/rpc/index.js';
+} from '../../../src/toolkit/rpc/index.js';
 import { bytes, rejection, until } from './support/rig.js';
 import { transports } from './support/transports.js';
 

@@ -1,7 +1,7 @@
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { DecoraftError } from '../../src/toolkit/base/index.js';
-import { decodeValue, encodeValue } from '../../src/toolkit/rpc/index.js';
+import { DecoraftError } from '../../../src/toolkit/base/index.js';
+import { decodeValue, encodeValue } from '../../../src/toolkit/rpc/index.js';
 import { isSameValue } from './support/same-value.js';
 
 const roundTrip = (value: unknown) => decodeValue(encodeValue(value));

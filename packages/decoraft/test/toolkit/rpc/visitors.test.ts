@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { VisitorAddresses } from '../../src/toolkit/rpc/visitors/address.js';
+import { VisitorAddresses } from '../../../src/toolkit/rpc/visitors/address.js';
 
 const addresses = new VisitorAddresses(['127.0.0.1', '10.0.0.0/8', 'fd00::/8']);
 

@@ -1,9 +1,9 @@
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { expect, it, onTestFinished } from 'vitest';
-import { VirtualClock } from '../../src/toolkit/base/index.js';
-import { RpcServer } from '../../src/toolkit/rpc/server/index.js';
-import { WorkScheduler } from '../../src/toolkit/rpc/work-scheduler.js';
+import { VirtualClock } from '../../../src/toolkit/base/index.js';
+import { RpcServer } from '../../../src/toolkit/rpc/server/index.js';
+import { WorkScheduler } from '../../../src/toolkit/rpc/work-scheduler.js';
 
 it('busy sources get equal time, whatever the size and the number of their calls', () => {
   const { keepBusy, runFor, usedMs } = start();

@@ -6,9 +6,9 @@ import {
   noopLogger,
   PendingWaits,
   VirtualClock,
-} from '../../src/toolkit/base/index.js';
-import type { Channels } from '../../src/toolkit/host/index.js';
-import { LeaderClient } from '../../src/toolkit/server/group/leader-client.js';
+} from '../../../src/toolkit/base/index.js';
+import type { Channels } from '../../../src/toolkit/host/index.js';
+import { LeaderClient } from '../../../src/toolkit/server/group/leader-client.js';
 
 it('tries the second address although the first names an unreachable leader', async () => {
   const clock = new VirtualClock();

@@ -1,10 +1,10 @@
 import { randomBytes } from 'node:crypto';
 import { setImmediate } from 'node:timers/promises';
 import { expect, it, onTestFinished } from 'vitest';
-import { afterEventLoopTurn, NO_BYTES, noopLogger, systemClock } from '../../src/toolkit/base/index.js';
-import { methodId, serviceId, webSocketDialer, WHOLE_PAYLOAD_BYTES } from '../../src/toolkit/rpc/index.js';
-import { RpcServer } from '../../src/toolkit/rpc/server/index.js';
-import { GroupPeerLinks } from '../../src/toolkit/server/group/server-links.js';
+import { afterEventLoopTurn, NO_BYTES, noopLogger, systemClock } from '../../../src/toolkit/base/index.js';
+import { methodId, serviceId, webSocketDialer, WHOLE_PAYLOAD_BYTES } from '../../../src/toolkit/rpc/index.js';
+import { RpcServer } from '../../../src/toolkit/rpc/server/index.js';
+import { GroupPeerLinks } from '../../../src/toolkit/server/group/server-links.js';
 
 const ITEMS = 600;
 const { signal } = new AbortController();

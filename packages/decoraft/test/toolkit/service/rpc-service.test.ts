@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
-import { stableHash } from '../../src/toolkit/base/index.js';
-import type { ServiceMethodKind } from '../../src/toolkit/protocol/index.js';
-import { type CallContext, encodeValue } from '../../src/toolkit/rpc/index.js';
-import { defineService, rpc, RpcService } from '../../src/toolkit/service/index.js';
-import { cmd, qry } from '../../src/toolkit/state-machine/index.js';
+import { stableHash } from '../../../src/toolkit/base/index.js';
+import type { ServiceMethodKind } from '../../../src/toolkit/protocol/index.js';
+import { type CallContext, encodeValue } from '../../../src/toolkit/rpc/index.js';
+import { defineService, rpc, RpcService } from '../../../src/toolkit/service/index.js';
+import { cmd, qry } from '../../../src/toolkit/state-machine/index.js';
 
 type ServiceClass = Parameters<typeof defineService>[0];
 

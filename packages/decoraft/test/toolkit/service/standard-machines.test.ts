@@ -4,14 +4,14 @@ import {
   type GroupMember,
   type MachineId,
   type SessionId,
-} from '../../src/toolkit/protocol/index.js';
+} from '../../../src/toolkit/protocol/index.js';
 import {
   Configuration,
   type KnownGroup,
   type KnownMachine,
   Master,
-} from '../../src/toolkit/service/standard/index.js';
-import { getOperations } from '../../src/toolkit/state-machine/index.js';
+} from '../../../src/toolkit/service/standard/index.js';
+import { getOperations } from '../../../src/toolkit/state-machine/index.js';
 
 const MEMBERS: readonly GroupMember[] = [{ id: 'a', address: 'h:1', role: 'voter' }];
 

@@ -1,4 +1,4 @@
-import { ActiveReplica } from '../../../../test/support/active-replica.js';
+import { ActiveReplica } from '../../../../../test/support/active-replica.js';
 import {
   encodeProposal,
   type Outcome,
@@ -6,7 +6,7 @@ import {
   type SessionId,
   encodeTimestampedProposal,
   type TimerId,
-} from '../../src/toolkit/protocol/index.js';
+} from '../../../src/toolkit/protocol/index.js';
 import {
   type Applied,
   cmd,
@@ -16,7 +16,7 @@ import {
   type Replica,
   StateMachine,
   sub,
-} from '../../src/toolkit/state-machine/index.js';
+} from '../../../src/toolkit/state-machine/index.js';
 import { call, jsonCodec, createTable } from './fixtures.js';
 
 /** The context of a command that ran. */

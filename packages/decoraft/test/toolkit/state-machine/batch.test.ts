@@ -1,12 +1,12 @@
 import { expect, it } from 'vitest';
-import { ActiveReplica } from '../../../../test/support/active-replica.js';
+import { ActiveReplica } from '../../../../../test/support/active-replica.js';
 import {
   encodeProposal,
   encodeTimestampedProposal,
   type Proposal,
   type SessionId,
-} from '../../src/toolkit/protocol/index.js';
-import { cmd, defineOperations, StateMachine } from '../../src/toolkit/state-machine/index.js';
+} from '../../../src/toolkit/protocol/index.js';
+import { cmd, defineOperations, StateMachine } from '../../../src/toolkit/state-machine/index.js';
 import { call, createTable, jsonCodec } from './fixtures.js';
 
 class Dice extends StateMachine {

@@ -1,19 +1,19 @@
 import { describe, expect, it } from 'vitest';
-import { ActiveReplica } from '../../../../test/support/active-replica.js';
-import { contextVariable, CALL_METADATA, IS_LEADER } from '../../src/toolkit/base/index.js';
+import { ActiveReplica } from '../../../../../test/support/active-replica.js';
+import { contextVariable, CALL_METADATA, IS_LEADER } from '../../../src/toolkit/base/index.js';
 import {
   encodeProposal,
   type Outcome,
   type SessionId,
   encodeTimestampedProposal,
-} from '../../src/toolkit/protocol/index.js';
+} from '../../../src/toolkit/protocol/index.js';
 import {
   cmd,
   defineOperations,
   qry,
   type Replica,
   StateMachine,
-} from '../../src/toolkit/state-machine/index.js';
+} from '../../../src/toolkit/state-machine/index.js';
 import { call, jsonCodec, createTable } from './fixtures.js';
 
 const DEPTH = contextVariable(0, 'DEPTH');

@@ -1,18 +1,18 @@
 import { expect, it } from 'vitest';
-import { ActiveReplica } from '../../../../test/support/active-replica.js';
+import { ActiveReplica } from '../../../../../test/support/active-replica.js';
 import {
   encodeProposal,
   type Proposal,
   type SessionId,
   encodeTimestampedProposal,
-} from '../../src/toolkit/protocol/index.js';
+} from '../../../src/toolkit/protocol/index.js';
 import {
   cmd,
   type CommandContext,
   defineOperations,
   type Replica,
   StateMachine,
-} from '../../src/toolkit/state-machine/index.js';
+} from '../../../src/toolkit/state-machine/index.js';
 import { call, jsonCodec, createTable } from './fixtures.js';
 
 type Seen = Omit<CommandContext, 'principal' | 'ordinal' | 'random' | 'randomUUID'> & {

@@ -1,12 +1,17 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { ActiveReplica } from '../../../../test/support/active-replica.js';
-import { scaled } from '../../../../test/support/seeds.js';
-import { concatBytes, seededRandom } from '../../src/toolkit/base/index.js';
-import type { Proposal, SessionId } from '../../src/toolkit/protocol/index.js';
-import { cmd, defineOperations, type Replica, StateMachine } from '../../src/toolkit/state-machine/index.js';
-import { decodeState, StateDecoder } from '../../src/toolkit/state-machine/fields/decoder.js';
-import { encodeState, StateEncoder } from '../../src/toolkit/state-machine/fields/encoder.js';
+import { ActiveReplica } from '../../../../../test/support/active-replica.js';
+import { scaled } from '../../../../../test/support/seeds.js';
+import { concatBytes, seededRandom } from '../../../src/toolkit/base/index.js';
+import type { Proposal, SessionId } from '../../../src/toolkit/protocol/index.js';
+import {
+  cmd,
+  defineOperations,
+  type Replica,
+  StateMachine,
+} from '../../../src/toolkit/state-machine/index.js';
+import { decodeState, StateDecoder } from '../../../src/toolkit/state-machine/fields/decoder.js';
+import { encodeState, StateEncoder } from '../../../src/toolkit/state-machine/fields/encoder.js';
 import { call, createTable, jsonCodec } from './fixtures.js';
 import { graph, isSameGraph } from './graphs.js';
 import { applyTo } from './ledger.js';

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { ActiveReplica } from '../../../../test/support/active-replica.js';
+import { ActiveReplica } from '../../../../../test/support/active-replica.js';
 import {
   encodeProposal,
   type MachineHash,
@@ -8,8 +8,8 @@ import {
   type Proposal,
   type SessionId,
   encodeTimestampedProposal,
-} from '../../src/toolkit/protocol/index.js';
-import { type Applied, Comparisons, type Replica } from '../../src/toolkit/state-machine/index.js';
+} from '../../../src/toolkit/protocol/index.js';
+import { type Applied, Comparisons, type Replica } from '../../../src/toolkit/state-machine/index.js';
 import { call, jsonCodec } from './fixtures.js';
 import { Ledger, Shelf } from './ledger.js';
 

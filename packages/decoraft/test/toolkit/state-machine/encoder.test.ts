@@ -1,13 +1,17 @@
 import { runInNewContext } from 'node:vm';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { scaled } from '../../../../test/support/seeds.js';
-import { concatBytes, DecoraftError, hash128 } from '../../src/toolkit/base/index.js';
-import { decodeState } from '../../src/toolkit/state-machine/fields/decoder.js';
-import { encodeRowValue, encodeState, StateEncoder } from '../../src/toolkit/state-machine/fields/encoder.js';
-import { assertCopiesAlike } from '../../src/toolkit/state-machine/fields/initial-state.js';
-import { copyState } from '../../src/toolkit/state-machine/fields/intake.js';
-import { findReachable, getKind } from '../../src/toolkit/state-machine/fields/object-graph.js';
+import { scaled } from '../../../../../test/support/seeds.js';
+import { concatBytes, DecoraftError, hash128 } from '../../../src/toolkit/base/index.js';
+import { decodeState } from '../../../src/toolkit/state-machine/fields/decoder.js';
+import {
+  encodeRowValue,
+  encodeState,
+  StateEncoder,
+} from '../../../src/toolkit/state-machine/fields/encoder.js';
+import { assertCopiesAlike } from '../../../src/toolkit/state-machine/fields/initial-state.js';
+import { copyState } from '../../../src/toolkit/state-machine/fields/intake.js';
+import { findReachable, getKind } from '../../../src/toolkit/state-machine/fields/object-graph.js';
 import { graph, isSameGraph } from './graphs.js';
 
 const encode = (state: unknown): Uint8Array => encodeState(state, 'things');

@@ -1,4 +1,4 @@
-import { concatBytes, stableHash } from '../../src/toolkit/base/index.js';
+import { concatBytes, stableHash } from '../../../src/toolkit/base/index.js';
 import {
   type MachineId,
   machineId,
@@ -6,19 +6,19 @@ import {
   type OperationId,
   type OperationTable,
   type Schema,
-} from '../../src/toolkit/protocol/index.js';
-import type { ValueCodec } from '../../src/toolkit/state-machine/index.js';
+} from '../../../src/toolkit/protocol/index.js';
+import type { ValueCodec } from '../../../src/toolkit/state-machine/index.js';
 import {
   EMPTY_HEAD,
   encodeHead,
   type ReplicaSnapshotHeader,
-} from '../../src/toolkit/state-machine/replica/snapshot/replica-snapshot.js';
+} from '../../../src/toolkit/state-machine/replica/snapshot/replica-snapshot.js';
 import {
   BlockWriter,
   headBytes,
   snapshotEnd,
   machineHead,
-} from '../../src/toolkit/state-machine/replica/snapshot/snapshot-stream.js';
+} from '../../../src/toolkit/state-machine/replica/snapshot/snapshot-stream.js';
 
 /** A JSON codec for tests without a serialization library; `undefined` is encoded as no bytes. */
 export const jsonCodec: ValueCodec = {

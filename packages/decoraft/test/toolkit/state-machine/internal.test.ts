@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { ActiveReplica } from '../../../../test/support/active-replica.js';
-import { stableHash } from '../../src/toolkit/base/index.js';
+import { ActiveReplica } from '../../../../../test/support/active-replica.js';
+import { stableHash } from '../../../src/toolkit/base/index.js';
 import {
   type OperationTable,
   type RequestId,
@@ -8,7 +8,7 @@ import {
   type SessionId,
   encodeProposal,
   encodeTimestampedProposal,
-} from '../../src/toolkit/protocol/index.js';
+} from '../../../src/toolkit/protocol/index.js';
 import {
   cmd,
   defineOperations,
@@ -17,7 +17,7 @@ import {
   type Replica,
   StateMachine,
   sub,
-} from '../../src/toolkit/state-machine/index.js';
+} from '../../../src/toolkit/state-machine/index.js';
 import { call, jsonCodec, createTable } from './fixtures.js';
 
 class Store extends StateMachine {

@@ -1,5 +1,5 @@
 import fc from 'fast-check';
-import { ActiveReplica } from '../../../../test/support/active-replica.js';
+import { ActiveReplica } from '../../../../../test/support/active-replica.js';
 import {
   encodeProposal,
   machineId,
@@ -7,7 +7,7 @@ import {
   type SessionId,
   encodeTimestampedProposal,
   type SubscriptionId,
-} from '../../src/toolkit/protocol/index.js';
+} from '../../../src/toolkit/protocol/index.js';
 import {
   type Applied,
   cmd,
@@ -19,7 +19,7 @@ import {
   StateMachine,
   sub,
   type Subscription,
-} from '../../src/toolkit/state-machine/index.js';
+} from '../../../src/toolkit/state-machine/index.js';
 import { call, jsonCodec, createTable } from './fixtures.js';
 
 interface Account {

@@ -1,6 +1,6 @@
 import { expect, it, vi } from 'vitest';
-import { ActiveReplica } from '../../../../test/support/active-replica.js';
-import { seededRandom } from '../../src/toolkit/base/index.js';
+import { ActiveReplica } from '../../../../../test/support/active-replica.js';
+import { seededRandom } from '../../../src/toolkit/base/index.js';
 import {
   type Call,
   encodeProposal,
@@ -8,12 +8,12 @@ import {
   type Outcome,
   type Proposal,
   type SessionId,
-} from '../../src/toolkit/protocol/index.js';
-import { cmd, defineOperations, qry, StateMachine } from '../../src/toolkit/state-machine/index.js';
+} from '../../../src/toolkit/protocol/index.js';
+import { cmd, defineOperations, qry, StateMachine } from '../../../src/toolkit/state-machine/index.js';
 import { call, createTable, jsonCodec } from './fixtures.js';
 import { activate, applyAll, createReplica } from './versions/agreeing.js';
 import { FirstLedger, SecondLedger } from './versions/ledgers.js';
-import { scaled } from '../../../../test/support/seeds.js';
+import { scaled } from '../../../../../test/support/seeds.js';
 
 const createItem = (count: number) => ({
   count,

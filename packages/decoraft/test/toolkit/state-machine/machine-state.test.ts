@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { ActiveReplica } from '../../../../test/support/active-replica.js';
-import type { OperationTable } from '../../src/toolkit/protocol/index.js';
+import { ActiveReplica } from '../../../../../test/support/active-replica.js';
+import type { OperationTable } from '../../../src/toolkit/protocol/index.js';
 import {
   cmd,
   defineOperations,
@@ -8,10 +8,10 @@ import {
   type Replica,
   StateMachine,
   sub,
-} from '../../src/toolkit/state-machine/index.js';
+} from '../../../src/toolkit/state-machine/index.js';
 import { jsonCodec, createTable } from './fixtures.js';
-import { encodeState } from '../../src/toolkit/state-machine/fields/encoder.js';
-import { decodeMachineState } from '../../src/toolkit/state-machine/fields/machine-state.js';
+import { encodeState } from '../../../src/toolkit/state-machine/fields/encoder.js';
+import { decodeMachineState } from '../../../src/toolkit/state-machine/fields/machine-state.js';
 
 type MachineClass = new () => StateMachine;
 

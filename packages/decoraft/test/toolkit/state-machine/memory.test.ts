@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { weighState } from '../../src/toolkit/state-machine/fields/memory.js';
+import { weighState } from '../../../src/toolkit/state-machine/fields/memory.js';
 
 it('a hole weighs as much as undefined, also in an array with named properties', () => {
   const properties = { 1: 'text', '-1': 1, '01': 2, includes: 3 };

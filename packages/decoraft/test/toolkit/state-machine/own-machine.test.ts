@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { beforeEach, describe, expect, it } from 'vitest';
-import { ActiveReplica } from '../../../../test/support/active-replica.js';
+import { ActiveReplica } from '../../../../../test/support/active-replica.js';
 import {
   CONFIGURATION_NAME,
   MASTER_NAME,
@@ -8,7 +8,7 @@ import {
   type Proposal,
   type SessionId,
   type SubscriptionId,
-} from '../../src/toolkit/protocol/index.js';
+} from '../../../src/toolkit/protocol/index.js';
 import {
   cmd,
   defineOperations,
@@ -18,7 +18,7 @@ import {
   selectEvent,
   StateMachine,
   sub,
-} from '../../src/toolkit/state-machine/index.js';
+} from '../../../src/toolkit/state-machine/index.js';
 import { call, jsonCodec, createTable } from './fixtures.js';
 import { applyTo, createReplica, Ledger } from './ledger.js';
 

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { ActiveReplica } from '../../../../test/support/active-replica.js';
-import { defineOperations, StateMachine } from '../../src/toolkit/state-machine/index.js';
+import { ActiveReplica } from '../../../../../test/support/active-replica.js';
+import { defineOperations, StateMachine } from '../../../src/toolkit/state-machine/index.js';
 import { jsonCodec, createTable } from './fixtures.js';
 
 type MachineClass = new () => StateMachine;

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { ActiveReplica } from '../../../../test/support/active-replica.js';
+import { ActiveReplica } from '../../../../../test/support/active-replica.js';
 import {
   cmd,
   defineOperations,
@@ -7,7 +7,7 @@ import {
   qry,
   StateMachine,
   sub,
-} from '../../src/toolkit/state-machine/index.js';
+} from '../../../src/toolkit/state-machine/index.js';
 import { jsonCodec, createTable } from './fixtures.js';
 
 function register(machine: StateMachine, name = 'things'): void {

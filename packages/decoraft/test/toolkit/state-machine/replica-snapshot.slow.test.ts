@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { ActiveReplica } from '../../../../test/support/active-replica.js';
-import { scaled } from '../../../../test/support/seeds.js';
-import { DecoraftError, SequenceMap } from '../../src/toolkit/base/index.js';
+import { ActiveReplica } from '../../../../../test/support/active-replica.js';
+import { scaled } from '../../../../../test/support/seeds.js';
+import { DecoraftError, SequenceMap } from '../../../src/toolkit/base/index.js';
 import {
   encodeProposal,
   encodeTimestampedProposal,
@@ -11,10 +11,10 @@ import {
   type Proposal,
   type SessionId,
   type SubscriptionId,
-} from '../../src/toolkit/protocol/index.js';
-import type { Replica } from '../../src/toolkit/state-machine/index.js';
-import type { Session } from '../../src/toolkit/state-machine/replica/sessions/sessions.js';
-import type { TopicSnapshot } from '../../src/toolkit/state-machine/replica/events/topic.js';
+} from '../../../src/toolkit/protocol/index.js';
+import type { Replica } from '../../../src/toolkit/state-machine/index.js';
+import type { Session } from '../../../src/toolkit/state-machine/replica/sessions/sessions.js';
+import type { TopicSnapshot } from '../../../src/toolkit/state-machine/replica/events/topic.js';
 import { call, encodeImage, jsonCodec } from './fixtures.js';
 import { applyTo, createReplica, history, Ledger, Shelf, visible } from './ledger.js';
 

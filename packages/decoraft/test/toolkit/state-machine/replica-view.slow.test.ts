@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { ActiveReplica } from '../../../../test/support/active-replica.js';
-import { scaled } from '../../../../test/support/seeds.js';
-import { concatBytes } from '../../src/toolkit/base/index.js';
+import { ActiveReplica } from '../../../../../test/support/active-replica.js';
+import { scaled } from '../../../../../test/support/seeds.js';
+import { concatBytes } from '../../../src/toolkit/base/index.js';
 import {
   encodeProposal,
   encodeTimestampedProposal,
@@ -12,8 +12,13 @@ import {
   MASTER_MACHINE,
   type Proposal,
   type SessionId,
-} from '../../src/toolkit/protocol/index.js';
-import { cmd, defineOperations, type Replica, StateMachine } from '../../src/toolkit/state-machine/index.js';
+} from '../../../src/toolkit/protocol/index.js';
+import {
+  cmd,
+  defineOperations,
+  type Replica,
+  StateMachine,
+} from '../../../src/toolkit/state-machine/index.js';
 import { call, jsonCodec, createTable } from './fixtures.js';
 import { applyTo, createReplica, history, visible } from './ledger.js';
 

@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, it } from 'vitest';
-import { ActiveReplica } from '../../../../test/support/active-replica.js';
+import { ActiveReplica } from '../../../../../test/support/active-replica.js';
 import {
   encodeProposal,
   type Outcome,
@@ -7,7 +7,7 @@ import {
   type SessionId,
   encodeTimestampedProposal,
   type SubscriptionId,
-} from '../../src/toolkit/protocol/index.js';
+} from '../../../src/toolkit/protocol/index.js';
 import {
   type Applied,
   cmd,
@@ -17,7 +17,7 @@ import {
   type Replica,
   StateMachine,
   sub,
-} from '../../src/toolkit/state-machine/index.js';
+} from '../../../src/toolkit/state-machine/index.js';
 import { call, jsonCodec, createTable } from './fixtures.js';
 
 class Notes extends StateMachine {

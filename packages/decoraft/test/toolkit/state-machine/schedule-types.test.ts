@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import type { TimerId } from '../../src/toolkit/protocol/index.js';
-import { cmd, qry, StateMachine } from '../../src/toolkit/state-machine/index.js';
+import type { TimerId } from '../../../src/toolkit/protocol/index.js';
+import { cmd, qry, StateMachine } from '../../../src/toolkit/state-machine/index.js';
 
 type Step = { readonly kind: 'wait'; readonly forMs: number } | { readonly kind: 'do'; words: string[] };
 

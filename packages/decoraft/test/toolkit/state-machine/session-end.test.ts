@@ -1,13 +1,13 @@
 import fc from 'fast-check';
 import { beforeEach, describe, expect, it } from 'vitest';
-import { ActiveReplica } from '../../../../test/support/active-replica.js';
+import { ActiveReplica } from '../../../../../test/support/active-replica.js';
 import {
   encodeProposal,
   machineId,
   type Proposal,
   type SessionId,
   encodeTimestampedProposal,
-} from '../../src/toolkit/protocol/index.js';
+} from '../../../src/toolkit/protocol/index.js';
 import {
   type Applied,
   cmd,
@@ -17,7 +17,7 @@ import {
   StateMachine,
   sub,
   removeSessions,
-} from '../../src/toolkit/state-machine/index.js';
+} from '../../../src/toolkit/state-machine/index.js';
 import { getValue } from './alarm.js';
 import { call, jsonCodec, createTable } from './fixtures.js';
 

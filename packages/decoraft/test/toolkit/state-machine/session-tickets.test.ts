@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
-import type { SessionId } from '../../src/toolkit/protocol/index.js';
-import { SessionTickets } from '../../src/toolkit/state-machine/replica/sessions/session-tickets.js';
-import { FIRST_SEMANTICS } from '../../src/toolkit/state-machine/semantics/versions.js';
+import type { SessionId } from '../../../src/toolkit/protocol/index.js';
+import { SessionTickets } from '../../../src/toolkit/state-machine/replica/sessions/session-tickets.js';
+import { FIRST_SEMANTICS } from '../../../src/toolkit/state-machine/semantics/versions.js';
 
 const opening = (issuedAtMs: number) =>
   ({ kind: 'open-session', timeoutMs: 5_000, ticket: { issuedAtMs, nonce: 7 } }) as const;

@@ -1,13 +1,13 @@
 import fc from 'fast-check';
 import { beforeEach, describe, expect, it } from 'vitest';
-import type { DecoraftError } from '../../src/toolkit/base/index.js';
-import type { Outcome, RequestId, SessionId } from '../../src/toolkit/protocol/index.js';
+import type { DecoraftError } from '../../../src/toolkit/base/index.js';
+import type { Outcome, RequestId, SessionId } from '../../../src/toolkit/protocol/index.js';
 import {
   AgreedLimits,
   type Session,
   Sessions,
-} from '../../src/toolkit/state-machine/replica/sessions/sessions.js';
-import { FIRST_SEMANTICS } from '../../src/toolkit/state-machine/semantics/versions.js';
+} from '../../../src/toolkit/state-machine/replica/sessions/sessions.js';
+import { FIRST_SEMANTICS } from '../../../src/toolkit/state-machine/semantics/versions.js';
 
 const id = 1 as SessionId;
 const VALUE: Outcome = { kind: 'value', value: Uint8Array.of(1, 2, 3) };

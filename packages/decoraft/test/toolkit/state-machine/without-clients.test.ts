@@ -6,8 +6,8 @@ import {
   type Proposal,
   type SessionId,
   encodeTimestampedProposal,
-} from '../../src/toolkit/protocol/index.js';
-import { type Replica, removeSessions } from '../../src/toolkit/state-machine/index.js';
+} from '../../../src/toolkit/protocol/index.js';
+import { type Replica, removeSessions } from '../../../src/toolkit/state-machine/index.js';
 import { AlarmLog, alarmReplica } from './alarm.js';
 import { call } from './fixtures.js';
 import { applyTo, createReplica } from './ledger.js';

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { SimulatedDisk } from '../../src/toolkit/storage/simulated.js';
+import { SimulatedDisk } from '../../../src/toolkit/storage/simulated.js';
 import { openOn, withLog } from './support/durable.js';
 import { at, batch, entries, hardState, trace } from './support/entries.js';
 import { save, snapshot } from './support/snapshots.js';

@@ -2,9 +2,9 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll } from 'vitest';
-import { durableStorage } from '../../src/toolkit/storage/durable-storage.js';
-import { memoryStorage } from '../../src/toolkit/storage/memory-storage.js';
-import { SimulatedDisk } from '../../src/toolkit/storage/simulated.js';
+import { durableStorage } from '../../../src/toolkit/storage/durable-storage.js';
+import { memoryStorage } from '../../../src/toolkit/storage/memory-storage.js';
+import { SimulatedDisk } from '../../../src/toolkit/storage/simulated.js';
 import { logStoreContract } from './log-store-contract.js';
 
 const directories: string[] = [];

@@ -1,9 +1,9 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { scaled, seeds } from '../../../../test/support/seeds.js';
-import { createDeferred } from '../../src/toolkit/base/index.js';
-import type { AppendBatch } from '../../src/toolkit/raft/index.js';
-import { type DiskOperation, SimulatedDisk, systemError } from '../../src/toolkit/storage/simulated.js';
+import { scaled, seeds } from '../../../../../test/support/seeds.js';
+import { createDeferred } from '../../../src/toolkit/base/index.js';
+import type { AppendBatch } from '../../../src/toolkit/raft/index.js';
+import { type DiskOperation, SimulatedDisk, systemError } from '../../../src/toolkit/storage/simulated.js';
 import { openOn, type Sizes } from './support/durable.js';
 import { entries, hardState, at as index } from './support/entries.js';
 import { LogTwin, snapshotAt } from './support/log-twin.js';

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { SimulatedDisk, systemError } from '../../src/toolkit/storage/simulated.js';
+import { SimulatedDisk, systemError } from '../../../src/toolkit/storage/simulated.js';
 import { openOn, RecordingLogger, withLog } from './support/durable.js';
 import { batch, trace } from './support/entries.js';
 

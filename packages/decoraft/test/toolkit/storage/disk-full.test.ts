@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
-import { VirtualClock } from '../../src/toolkit/base/index.js';
-import { durableStorage } from '../../src/toolkit/storage/durable-storage.js';
-import { SimulatedDisk, systemError } from '../../src/toolkit/storage/simulated.js';
-import type { LogStoreWithStatistics } from '../../src/toolkit/storage/storage.js';
+import { VirtualClock } from '../../../src/toolkit/base/index.js';
+import { durableStorage } from '../../../src/toolkit/storage/durable-storage.js';
+import { SimulatedDisk, systemError } from '../../../src/toolkit/storage/simulated.js';
+import type { LogStoreWithStatistics } from '../../../src/toolkit/storage/storage.js';
 import { RecordingLogger, SEGMENT_BYTES, withLog } from './support/durable.js';
 import { batch, NODE_A, trace } from './support/entries.js';
 

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
-import { createDeferred } from '../../src/toolkit/base/index.js';
-import { memoryStorage } from '../../src/toolkit/storage/memory-storage.js';
-import { SimulatedDisk } from '../../src/toolkit/storage/simulated.js';
-import { getStatistics } from '../../src/toolkit/storage/storage.js';
+import { createDeferred } from '../../../src/toolkit/base/index.js';
+import { memoryStorage } from '../../../src/toolkit/storage/memory-storage.js';
+import { SimulatedDisk } from '../../../src/toolkit/storage/simulated.js';
+import { getStatistics } from '../../../src/toolkit/storage/storage.js';
 import { openOn, segmentFile, withLog } from './support/durable.js';
 import { batch, hardState, NODE_A, trace } from './support/entries.js';
 

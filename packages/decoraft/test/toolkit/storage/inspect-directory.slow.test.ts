@@ -2,13 +2,13 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { hostname, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { createDeferred } from '../../src/toolkit/base/index.js';
-import type { Index } from '../../src/toolkit/raft/index.js';
+import { createDeferred } from '../../../src/toolkit/base/index.js';
+import type { Index } from '../../../src/toolkit/raft/index.js';
 import {
   durableStorage,
   type InspectedDirectory,
   inspectDirectory,
-} from '../../src/toolkit/storage/index.js';
+} from '../../../src/toolkit/storage/index.js';
 import { batch, NODE_A } from './support/entries.js';
 import { CONFIGURATION } from './support/snapshots.js';
 

@@ -1,9 +1,9 @@
 import { expect, it } from 'vitest';
-import { scaled } from '../../../../test/support/seeds.js';
-import { seededRandom } from '../../src/toolkit/base/index.js';
-import type { LogChange } from '../../src/toolkit/storage/log/log-change.js';
-import { LogIndex, type SegmentIndex } from '../../src/toolkit/storage/log/log-index.js';
-import { decodeBody, decodeSegmentIndex, encodeSeal } from '../../src/toolkit/storage/log/record.js';
+import { scaled } from '../../../../../test/support/seeds.js';
+import { seededRandom } from '../../../src/toolkit/base/index.js';
+import type { LogChange } from '../../../src/toolkit/storage/log/log-change.js';
+import { LogIndex, type SegmentIndex } from '../../../src/toolkit/storage/log/log-index.js';
+import { decodeBody, decodeSegmentIndex, encodeSeal } from '../../../src/toolkit/storage/log/record.js';
 import { at, entries } from './support/entries.js';
 import { metadata } from './support/snapshots.js';
 

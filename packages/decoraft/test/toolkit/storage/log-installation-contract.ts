@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { Storage } from '../../src/toolkit/storage/storage.js';
+import type { Storage } from '../../../src/toolkit/storage/storage.js';
 import { at, batch, entries, entry, hardState, trace } from './support/entries.js';
 import { openedLogs } from './support/opened-logs.js';
 import {

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { Storage } from '../../src/toolkit/storage/storage.js';
+import type { Storage } from '../../../src/toolkit/storage/storage.js';
 import { at, batch, hardState, trace } from './support/entries.js';
 import { openedLogs } from './support/opened-logs.js';
 import { createDescription, metadata, read, save, snapshot, snapshotTrace } from './support/snapshots.js';

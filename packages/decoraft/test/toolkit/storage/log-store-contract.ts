@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import type { NodeId } from '../../src/toolkit/raft/index.js';
-import type { Storage } from '../../src/toolkit/storage/storage.js';
+import type { NodeId } from '../../../src/toolkit/raft/index.js';
+import type { Storage } from '../../../src/toolkit/storage/storage.js';
 import { logInstallationContract } from './log-installation-contract.js';
 import { logSnapshotContract } from './log-snapshot-contract.js';
 import { allEntries, at, batch, entries, entry, hardState, NODE_A, trace } from './support/entries.js';

@@ -2,8 +2,8 @@ import { constants, mkdtempSync, readdirSync, readFileSync, readlinkSync, rmSync
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { type DiskFile, readAll, writeAllDurably } from '../../src/toolkit/storage/disk.js';
-import { nodeDisk } from '../../src/toolkit/storage/node-disk.js';
+import { type DiskFile, readAll, writeAllDurably } from '../../../src/toolkit/storage/disk.js';
+import { nodeDisk } from '../../../src/toolkit/storage/node-disk.js';
 
 let directory: string;
 

@@ -1,7 +1,7 @@
 import { afterAll, expect, it } from 'vitest';
-import { scaled } from '../../../../test/support/seeds.js';
-import { seededRandom } from '../../src/toolkit/base/index.js';
-import { SimulatedDisk } from '../../src/toolkit/storage/simulated.js';
+import { scaled } from '../../../../../test/support/seeds.js';
+import { seededRandom } from '../../../src/toolkit/base/index.js';
+import { SimulatedDisk } from '../../../src/toolkit/storage/simulated.js';
 import { openOn, type Sizes } from './support/durable.js';
 import { batch } from './support/entries.js';
 import { LogTwin } from './support/log-twin.js';

@@ -1,8 +1,8 @@
 import { crc32 } from 'node:zlib';
 import { describe, expect, it } from 'vitest';
-import { createDeferred, seededRandom } from '../../src/toolkit/base/index.js';
-import type { Entry } from '../../src/toolkit/raft/index.js';
-import { SimulatedDisk, systemError } from '../../src/toolkit/storage/simulated.js';
+import { createDeferred, seededRandom } from '../../../src/toolkit/base/index.js';
+import type { Entry } from '../../../src/toolkit/raft/index.js';
+import { SimulatedDisk, systemError } from '../../../src/toolkit/storage/simulated.js';
 import { openOn, RecordingLogger, segmentFile } from './support/durable.js';
 import { at, batch, entries } from './support/entries.js';
 import { countReads } from './support/reads.js';

@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
-import { MalformedBytes } from '../../src/toolkit/base/index.js';
-import type { LogChange } from '../../src/toolkit/storage/log/log-change.js';
-import type { LogContent } from '../../src/toolkit/storage/log/log-view.js';
-import { decodeBody, encodeChange, RecordBuffer } from '../../src/toolkit/storage/log/record.js';
-import { LogIndexBuilder } from '../../src/toolkit/storage/log/recovery.js';
+import { MalformedBytes } from '../../../src/toolkit/base/index.js';
+import type { LogChange } from '../../../src/toolkit/storage/log/log-change.js';
+import type { LogContent } from '../../../src/toolkit/storage/log/log-view.js';
+import { decodeBody, encodeChange, RecordBuffer } from '../../../src/toolkit/storage/log/record.js';
+import { LogIndexBuilder } from '../../../src/toolkit/storage/log/recovery.js';
 import { batch } from './support/entries.js';
 import { metadata } from './support/snapshots.js';
 

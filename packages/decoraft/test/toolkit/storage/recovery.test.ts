@@ -1,9 +1,9 @@
 import { crc32 } from 'node:zlib';
 import { describe, expect, it } from 'vitest';
-import { durableStorage } from '../../src/toolkit/storage/durable-storage.js';
-import { findRecordHeader } from '../../src/toolkit/storage/log/record.js';
-import { decodeSegmentHeader, encodeSegmentHeader } from '../../src/toolkit/storage/log/segment.js';
-import { SimulatedDisk } from '../../src/toolkit/storage/simulated.js';
+import { durableStorage } from '../../../src/toolkit/storage/durable-storage.js';
+import { findRecordHeader } from '../../../src/toolkit/storage/log/record.js';
+import { decodeSegmentHeader, encodeSegmentHeader } from '../../../src/toolkit/storage/log/segment.js';
+import { SimulatedDisk } from '../../../src/toolkit/storage/simulated.js';
 import {
   copyDisk,
   openOn,

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
-import { seededRandom } from '../../src/toolkit/base/index.js';
-import { nodeId, toIndex, toTerm } from '../../src/toolkit/raft/index.js';
-import { durableReplicaStore } from '../../src/toolkit/storage/replica-store.js';
-import { SimulatedDisk, systemError } from '../../src/toolkit/storage/simulated.js';
+import { seededRandom } from '../../../src/toolkit/base/index.js';
+import { nodeId, toIndex, toTerm } from '../../../src/toolkit/raft/index.js';
+import { durableReplicaStore } from '../../../src/toolkit/storage/replica-store.js';
+import { SimulatedDisk, systemError } from '../../../src/toolkit/storage/simulated.js';
 
 const OWNER = { nodeId: nodeId('a') };
 const ENTRIES = 5;

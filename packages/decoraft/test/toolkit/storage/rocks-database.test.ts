@@ -1,6 +1,6 @@
 import { deepStrictEqual } from 'node:assert';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { nodeDisk, RowDirectory } from '../../src/toolkit/storage/index.js';
+import { nodeDisk, RowDirectory } from '../../../src/toolkit/storage/index.js';
 import { createDirectory } from '../rows/support.js';
 
 it(

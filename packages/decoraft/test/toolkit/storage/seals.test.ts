@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { type TermRange, TermRanges } from '../../src/toolkit/storage/log/log-change.js';
-import type { SegmentIndex } from '../../src/toolkit/storage/log/log-index.js';
+import { type TermRange, TermRanges } from '../../../src/toolkit/storage/log/log-change.js';
+import type { SegmentIndex } from '../../../src/toolkit/storage/log/log-index.js';
 import {
   completeRecord,
   decodeBody,
@@ -8,9 +8,9 @@ import {
   encodeSeal,
   readRecord,
   RECORD_HEADER_BYTES,
-} from '../../src/toolkit/storage/log/record.js';
-import { decodeSegmentHeader, encodeSegmentHeader } from '../../src/toolkit/storage/log/segment.js';
-import { SimulatedDisk } from '../../src/toolkit/storage/simulated.js';
+} from '../../../src/toolkit/storage/log/record.js';
+import { decodeSegmentHeader, encodeSegmentHeader } from '../../../src/toolkit/storage/log/segment.js';
+import { SimulatedDisk } from '../../../src/toolkit/storage/simulated.js';
 import {
   copyDisk,
   openOn,

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { createDeferred } from '../../src/toolkit/base/index.js';
-import { decodeSegmentHeader, encodeSegmentHeader } from '../../src/toolkit/storage/log/segment.js';
-import { SimulatedDisk } from '../../src/toolkit/storage/simulated.js';
+import { createDeferred } from '../../../src/toolkit/base/index.js';
+import { decodeSegmentHeader, encodeSegmentHeader } from '../../../src/toolkit/storage/log/segment.js';
+import { SimulatedDisk } from '../../../src/toolkit/storage/simulated.js';
 import { openOn, catchRejection, SALT, SEGMENT_BYTES, segmentFile, withLog } from './support/durable.js';
 import { allEntries, batch, entries, entry, hardState, trace } from './support/entries.js';
 

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { createDeferred } from '../../src/toolkit/base/index.js';
-import { type DiskOperation, SimulatedDisk, systemError } from '../../src/toolkit/storage/simulated.js';
+import { createDeferred } from '../../../src/toolkit/base/index.js';
+import { type DiskOperation, SimulatedDisk, systemError } from '../../../src/toolkit/storage/simulated.js';
 
 const bytes = (length: number, value: number): Uint8Array => new Uint8Array(length).fill(value);
 

@@ -1,8 +1,8 @@
 import { crc32 } from 'node:zlib';
 import { describe, expect, it } from 'vitest';
-import type { LogStore } from '../../src/toolkit/raft/index.js';
-import { SimulatedDisk } from '../../src/toolkit/storage/simulated.js';
-import { encodeSnapshotHeader } from '../../src/toolkit/storage/snapshots/snapshot-file.js';
+import type { LogStore } from '../../../src/toolkit/raft/index.js';
+import { SimulatedDisk } from '../../../src/toolkit/storage/simulated.js';
+import { encodeSnapshotHeader } from '../../../src/toolkit/storage/snapshots/snapshot-file.js';
 import { copyDisk, openOn, RecordingLogger, catchRejection, withLog } from './support/durable.js';
 import { at, batch, trace } from './support/entries.js';
 import { read, save, snapshot, snapshotFile, snapshotTrace } from './support/snapshots.js';

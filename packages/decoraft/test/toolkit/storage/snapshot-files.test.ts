@@ -1,13 +1,13 @@
 import { describe, expect, it } from 'vitest';
-import { createDeferred } from '../../src/toolkit/base/index.js';
-import { durableStorage } from '../../src/toolkit/storage/durable-storage.js';
+import { createDeferred } from '../../../src/toolkit/base/index.js';
+import { durableStorage } from '../../../src/toolkit/storage/durable-storage.js';
 import {
   type DiskFault,
   type DiskOperation,
   SimulatedDisk,
   systemError,
-} from '../../src/toolkit/storage/simulated.js';
-import type { LogStoreWithStatistics } from '../../src/toolkit/storage/storage.js';
+} from '../../../src/toolkit/storage/simulated.js';
+import type { LogStoreWithStatistics } from '../../../src/toolkit/storage/storage.js';
 import { openOn, RecordingLogger, segmentFile, withLog } from './support/durable.js';
 import { at, batch, entries, hardState, NODE_A, trace } from './support/entries.js';
 import {

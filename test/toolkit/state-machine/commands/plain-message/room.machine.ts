@@ -1,6 +1,6 @@
 import { cmd, DecoraftError, index, ref, StateMachine } from 'decoraft';
 import { z } from 'zod';
-import { causeBug } from '../../../support/bug.js';
+import { causeBug } from '../../../../support/bug.js';
 
 export class Slot extends StateMachine {
   static readonly entities = 'slots';

@@ -1,4 +1,4 @@
-import { defineUncompiled } from '../../../support/releases.js';
+import { defineUncompiled } from '../../../../support/releases.js';
 import { Plain } from './generated/operations.js';
 import { NEVER } from './plain.machine.js';
 

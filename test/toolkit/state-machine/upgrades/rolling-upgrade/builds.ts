@@ -4,7 +4,7 @@ import { cmd, event, qry, rpc, RpcService, StateMachine, sub } from 'decoraft';
 import { defineOperations, defineService } from 'decoraft/generated/server';
 import type { Cluster, Subscription } from 'decoraft/client';
 import { MachineClient, ServiceClient } from 'decoraft/generated/client';
-import { defineMigration, defineRelease } from '../../../support/releases.js';
+import { defineMigration, defineRelease } from '../../../../support/releases.js';
 
 /** A group agrees on these when a call first needs them. */
 export const ADDITIONS = [

@@ -5,7 +5,7 @@
 import { createInterface } from 'node:readline';
 import type { RpcService, StateMachine } from 'decoraft';
 import { startNode } from 'decoraft/server';
-import { endWithParent } from '../../../rigs/blackbox/processes/parent.js';
+import { endWithParent } from '../../../../rigs/blackbox/processes/parent.js';
 
 /** Starts a node with these machines: `node BUNDLE ID DATA_DIR PEERS_AS_JSON`. */
 export async function runNode(

@@ -1,6 +1,6 @@
 import { expect } from 'vitest';
-import { ActiveReplica } from '../../../../../test/support/active-replica.js';
-import { DecoraftError, stableHash } from '../../../src/toolkit/base/index.js';
+import { ActiveReplica } from '../../../../../../test/support/active-replica.js';
+import { DecoraftError, stableHash } from '../../../../src/toolkit/base/index.js';
 import {
   encodeProposal,
   encodeTimestampedProposal,
@@ -10,11 +10,11 @@ import {
   type Proposal,
   type SessionId,
   type SubscriptionId,
-} from '../../../src/toolkit/protocol/index.js';
-import { decodeValue, encodeValue } from '../../../src/toolkit/rpc/index.js';
-import type { Applied, Replica } from '../../../src/toolkit/state-machine/index.js';
-import '../../../src/features/membership/registry/generated/operations.js';
-import { MemberRegistry } from '../../../src/features/membership/registry/member-registry.machine.js';
+} from '../../../../src/toolkit/protocol/index.js';
+import { decodeValue, encodeValue } from '../../../../src/toolkit/rpc/index.js';
+import type { Applied, Replica } from '../../../../src/toolkit/state-machine/index.js';
+import '../../../../src/features/membership/registry/generated/operations.js';
+import { MemberRegistry } from '../../../../src/features/membership/registry/member-registry.machine.js';
 
 const NAME = 'membership';
 const SESSION = 1 as SessionId;

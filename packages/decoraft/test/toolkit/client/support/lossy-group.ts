@@ -4,16 +4,21 @@ import {
   type ErrorCode,
   type Random,
   type VirtualClock,
-} from '../../../src/toolkit/base/index.js';
-import type { NodeRouter, Route } from '../../../src/toolkit/client/connection/nodes.js';
+} from '../../../../src/toolkit/base/index.js';
+import type { NodeRouter, Route } from '../../../../src/toolkit/client/connection/nodes.js';
 import {
   decodeProposal,
   encodeResponse,
   type Outcome,
   type Reply,
   type RequestId,
-} from '../../../src/toolkit/protocol/index.js';
-import { type CallOptions, type Channel, decodeValue, encodeValue } from '../../../src/toolkit/rpc/index.js';
+} from '../../../../src/toolkit/protocol/index.js';
+import {
+  type CallOptions,
+  type Channel,
+  decodeValue,
+  encodeValue,
+} from '../../../../src/toolkit/rpc/index.js';
 
 const NO_BYTES = new Uint8Array(0);
 

@@ -1,6 +1,6 @@
-import { type Random, Secret, unreachable } from '../../../src/toolkit/base/index.js';
-import type { Operation, Schema } from '../../../src/toolkit/protocol/index.js';
-import { getNamedType, type NamedTypes } from '../../../src/toolkit/protocol/schema.js';
+import { type Random, Secret, unreachable } from '../../../../src/toolkit/base/index.js';
+import type { Operation, Schema } from '../../../../src/toolkit/protocol/index.js';
+import { getNamedType, type NamedTypes } from '../../../../src/toolkit/protocol/schema.js';
 
 /** The arguments of an operation, and the types that they refer to. */
 export interface RandomOperation {

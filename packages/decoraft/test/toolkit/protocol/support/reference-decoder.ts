@@ -4,13 +4,13 @@ import {
   MAX_BIGINT_BYTES,
   MAX_VALUE_ITEMS,
   unreachable,
-} from '../../../src/toolkit/base/index.js';
+} from '../../../../src/toolkit/base/index.js';
 import {
   FORM,
   HEADER_BYTES,
   MAX_DATE_MS,
   PRESENCE,
-} from '../../../src/toolkit/protocol/positional/buffers.js';
+} from '../../../../src/toolkit/protocol/positional/buffers.js';
 import {
   getNamedType,
   type NamedTypes,
@@ -18,7 +18,7 @@ import {
   type ParameterSchema,
   type Schema,
   type TupleElement,
-} from '../../../src/toolkit/protocol/schema.js';
+} from '../../../../src/toolkit/protocol/schema.js';
 import { type Container, getCanonicalUnionOptions, sortObjectProperties } from './reference-encoder.js';
 
 /**

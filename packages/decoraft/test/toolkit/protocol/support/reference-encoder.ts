@@ -5,14 +5,14 @@ import {
   MAX_BIGINT_BYTES,
   MAX_VALUE_ITEMS,
   unreachable,
-} from '../../../src/toolkit/base/index.js';
-import { usesPositionalEncoding } from '../../../src/toolkit/protocol/positional/arguments.js';
+} from '../../../../src/toolkit/base/index.js';
+import { usesPositionalEncoding } from '../../../../src/toolkit/protocol/positional/arguments.js';
 import {
   FORM,
   HEADER_BYTES,
   POSITIONAL_MARK,
   PRESENCE,
-} from '../../../src/toolkit/protocol/positional/buffers.js';
+} from '../../../../src/toolkit/protocol/positional/buffers.js';
 import {
   type ConcreteSchema,
   getNamedType,
@@ -23,8 +23,8 @@ import {
   type PropertySchema,
   type Schema,
   type TupleElement,
-} from '../../../src/toolkit/protocol/schema.js';
-import { argumentsHash, canonicalOptions } from '../../../src/toolkit/protocol/schema-text.js';
+} from '../../../../src/toolkit/protocol/schema.js';
+import { argumentsHash, canonicalOptions } from '../../../../src/toolkit/protocol/schema-text.js';
 
 /**
  * The positional encoding of arguments by a literal reading of its specification in

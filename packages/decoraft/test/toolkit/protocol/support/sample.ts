@@ -1,6 +1,6 @@
-import type { Random } from '../../../src/toolkit/base/index.js';
-import type { PropertySchema, Schema } from '../../../src/toolkit/protocol/index.js';
-import { type NamedTypes, resolveSchema } from '../../../src/toolkit/protocol/schema.js';
+import type { Random } from '../../../../src/toolkit/base/index.js';
+import type { PropertySchema, Schema } from '../../../../src/toolkit/protocol/index.js';
+import { type NamedTypes, resolveSchema } from '../../../../src/toolkit/protocol/schema.js';
 
 const DEEP = 5;
 export const STRINGS = ['red', 'blue', 's'];

@@ -1,4 +1,4 @@
-import type { PropertySchema, Schema } from '../../../src/toolkit/protocol/index.js';
+import type { PropertySchema, Schema } from '../../../../src/toolkit/protocol/index.js';
 
 /** Shorthands for schemas in tests. */
 export const number: Schema = { kind: 'number' };

@@ -1,4 +1,4 @@
-import type { Configuration } from '../../../src/toolkit/raft/index.js';
+import type { Configuration } from '../../../../src/toolkit/raft/index.js';
 import { formatConfiguration } from '../support/configuration-text.js';
 import type { Server } from '../support/server.js';
 import { type Fact, assertFact } from './fact.js';

@@ -1,4 +1,4 @@
-import type { Message } from '../../../src/toolkit/raft/index.js';
+import type { Message } from '../../../../src/toolkit/raft/index.js';
 import type { Server } from '../support/server.js';
 
 /** A fact that must always hold. Each method throws if it does not. */

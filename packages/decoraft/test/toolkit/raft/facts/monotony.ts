@@ -1,4 +1,4 @@
-import type { RaftStatus } from '../../../src/toolkit/raft/index.js';
+import type { RaftStatus } from '../../../../src/toolkit/raft/index.js';
 import { type Fact, assertFact } from './fact.js';
 
 /** Term, commit and applied index of a running server never decrease; applied ≤ commit ≤ last index. */

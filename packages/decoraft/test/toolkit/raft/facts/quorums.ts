@@ -1,4 +1,4 @@
-import type { Configuration, NodeId } from '../../../src/toolkit/raft/index.js';
+import type { Configuration, NodeId } from '../../../../src/toolkit/raft/index.js';
 
 /** Whether `isTrue` holds for a majority of each half. Independent of the code under test. */
 export function hasQuorum(configuration: Configuration, isTrue: (id: NodeId) => boolean): boolean {

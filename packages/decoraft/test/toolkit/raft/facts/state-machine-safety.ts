@@ -1,4 +1,4 @@
-import type { Entry } from '../../../src/toolkit/raft/index.js';
+import type { Entry } from '../../../../src/toolkit/raft/index.js';
 import { entryAt } from '../support/memory-log.js';
 import type { Server } from '../support/server.js';
 import { type Fact, assertFact } from './fact.js';

@@ -1,4 +1,4 @@
-import { NO_NODE } from '../../../src/toolkit/raft/index.js';
+import { NO_NODE } from '../../../../src/toolkit/raft/index.js';
 import { type Fact, assertFact } from './fact.js';
 
 /** A vote never changes within a term: not in memory, on disk, in messages or after a crash. */

@@ -1,5 +1,5 @@
-import type { Random } from '../../../src/toolkit/base/index.js';
-import { type ConfigurationChange, nodeId, type SingleChange } from '../../../src/toolkit/raft/index.js';
+import type { Random } from '../../../../src/toolkit/base/index.js';
+import { type ConfigurationChange, nodeId, type SingleChange } from '../../../../src/toolkit/raft/index.js';
 import type { ClusterOptions, Company } from './cluster.js';
 
 /** Draws the initial state and the steps of a random run from a seed. */

@@ -1,5 +1,5 @@
-import { DecoraftError, seededRandom } from '../../../src/toolkit/base/index.js';
-import type { Configuration, Message } from '../../../src/toolkit/raft/index.js';
+import { DecoraftError, seededRandom } from '../../../../src/toolkit/base/index.js';
+import type { Configuration, Message } from '../../../../src/toolkit/raft/index.js';
 import { allFacts } from '../facts/index.js';
 import type { Fact } from '../facts/fact.js';
 import { Draw } from './chaos-draw.js';

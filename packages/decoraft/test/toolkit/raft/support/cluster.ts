@@ -1,10 +1,10 @@
-import { seededRandom } from '../../../src/toolkit/base/index.js';
+import { seededRandom } from '../../../../src/toolkit/base/index.js';
 import {
   type Configuration,
   createConfiguration,
   type Message,
   nodeId,
-} from '../../../src/toolkit/raft/index.js';
+} from '../../../../src/toolkit/raft/index.js';
 import type { Image } from './machine.js';
 import type { Disk } from './memory-log.js';
 import { Server, type ServerOptions, type Snapshots } from './server.js';

@@ -3,7 +3,7 @@ import {
   type ConfigurationChange,
   type NodeId,
   nodeId,
-} from '../../../src/toolkit/raft/index.js';
+} from '../../../../src/toolkit/raft/index.js';
 
 const PARTS = ['&', 'learners', 'next', 'auto-leave'] as const;
 

@@ -10,7 +10,7 @@ import {
   type Ready,
   toIndex,
   toTerm,
-} from '../../../src/toolkit/raft/index.js';
+} from '../../../../src/toolkit/raft/index.js';
 import {
   describeConfiguration,
   describeEntry,

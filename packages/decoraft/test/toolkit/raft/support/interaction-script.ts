@@ -1,4 +1,4 @@
-import { nodeId, type NodeId } from '../../../src/toolkit/raft/index.js';
+import { nodeId, type NodeId } from '../../../../src/toolkit/raft/index.js';
 import type { NodeOptions } from './interaction-node.js';
 
 /** Parses etcd's interaction scripts: blocks of commands with their expected output. */

@@ -10,7 +10,7 @@ import {
   type Role,
   type SingleChange,
   type SnapshotMetadata,
-} from '../../../src/toolkit/raft/index.js';
+} from '../../../../src/toolkit/raft/index.js';
 
 /** Translates our terms to those of etcd's interaction scripts. Its servers are numbers, and 0 means none. */
 

@@ -4,7 +4,7 @@ import {
   type NodeId,
   toIndex,
   type TransferResult,
-} from '../../../src/toolkit/raft/index.js';
+} from '../../../../src/toolkit/raft/index.js';
 import { InteractionNode } from './interaction-node.js';
 import { type Command, isChange, createNodeOptions, parse } from './interaction-script.js';
 import {

@@ -1,4 +1,4 @@
-import { stableHash } from '../../../src/toolkit/base/index.js';
+import { stableHash } from '../../../../src/toolkit/base/index.js';
 import {
   changeConfiguration,
   type Configuration,
@@ -8,7 +8,7 @@ import {
   toIndex,
   type Term,
   toTerm,
-} from '../../../src/toolkit/raft/index.js';
+} from '../../../../src/toolkit/raft/index.js';
 import type { Snapshot } from './memory-log.js';
 import { bytes, getText } from './words.js';
 

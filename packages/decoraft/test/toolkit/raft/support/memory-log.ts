@@ -9,7 +9,7 @@ import {
   type Term,
   toIndex,
   toTerm,
-} from '../../../src/toolkit/raft/index.js';
+} from '../../../../src/toolkit/raft/index.js';
 
 const ZERO: HardState = { term: toTerm(0), vote: NO_NODE, commit: toIndex(0) };
 

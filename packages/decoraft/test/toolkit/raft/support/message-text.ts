@@ -1,4 +1,4 @@
-import { type Entry, toIndex, type Message, nodeId, toTerm } from '../../../src/toolkit/raft/index.js';
+import { type Entry, toIndex, type Message, nodeId, toTerm } from '../../../../src/toolkit/raft/index.js';
 import { configurationFrom } from './configuration-text.js';
 import { bytes } from './words.js';
 

@@ -7,7 +7,7 @@ import {
   nodeId,
   NO_NODE,
   toTerm,
-} from '../../../src/toolkit/raft/index.js';
+} from '../../../../src/toolkit/raft/index.js';
 import type { ClusterOptions } from './cluster.js';
 import { changeFrom, configurationFrom } from './configuration-text.js';
 import type { Disk, Snapshot } from './memory-log.js';

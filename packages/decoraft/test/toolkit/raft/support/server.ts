@@ -9,7 +9,7 @@ import {
   type ReadState,
   type Ready,
   type SnapshotMetadata,
-} from '../../../src/toolkit/raft/index.js';
+} from '../../../../src/toolkit/raft/index.js';
 import { type Image, Machine } from './machine.js';
 import { type Disk, EMPTY_DISK, MemoryLog } from './memory-log.js';
 

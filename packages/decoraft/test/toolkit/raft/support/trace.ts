@@ -1,4 +1,4 @@
-import { unreachable } from '../../../src/toolkit/base/index.js';
+import { unreachable } from '../../../../src/toolkit/base/index.js';
 import {
   decodeConfigurationChange,
   type Entry,
@@ -7,7 +7,7 @@ import {
   type RaftStatus,
   type Ready,
   type SnapshotMetadata,
-} from '../../../src/toolkit/raft/index.js';
+} from '../../../../src/toolkit/raft/index.js';
 import { formatChange, formatConfiguration } from './configuration-text.js';
 import type { LogContent } from './memory-log.js';
 import { getText } from './words.js';

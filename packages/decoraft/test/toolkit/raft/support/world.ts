@@ -1,4 +1,4 @@
-import { type Message, nodeId } from '../../../src/toolkit/raft/index.js';
+import { type Message, nodeId } from '../../../../src/toolkit/raft/index.js';
 import { Cluster, type ClusterOptions, type Company } from './cluster.js';
 import { changeFrom, formatConfiguration } from './configuration-text.js';
 import type { Disk } from './memory-log.js';

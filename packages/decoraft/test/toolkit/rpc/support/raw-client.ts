@@ -2,10 +2,10 @@ import { randomBytes } from 'node:crypto';
 import { connect, type Socket } from 'node:net';
 import { onTestFinished } from 'vitest';
 import { WebSocket } from 'ws';
-import { ByteWriter } from '../../../src/toolkit/base/index.js';
-import { defaultLimits } from '../../../src/toolkit/rpc/index.js';
-import { type Frame, type FrameSink, readFrames, writeHello } from '../../../src/toolkit/rpc/frames.js';
-import { isPart, PartJoiner } from '../../../src/toolkit/rpc/parts.js';
+import { ByteWriter } from '../../../../src/toolkit/base/index.js';
+import { defaultLimits } from '../../../../src/toolkit/rpc/index.js';
+import { type Frame, type FrameSink, readFrames, writeHello } from '../../../../src/toolkit/rpc/frames.js';
+import { isPart, PartJoiner } from '../../../../src/toolkit/rpc/parts.js';
 import { until } from './rig.js';
 
 /** A message with the frames that `write` produces. */

@@ -1,5 +1,5 @@
 import { onTestFinished } from 'vitest';
-import type { Clock, Logger } from '../../../src/toolkit/base/index.js';
+import type { Clock, Logger } from '../../../../src/toolkit/base/index.js';
 import {
   type CallOptions,
   type Channel,
@@ -10,8 +10,8 @@ import {
   type RpcLimits,
   type Service,
   serviceId,
-} from '../../../src/toolkit/rpc/index.js';
-import { RpcServer } from '../../../src/toolkit/rpc/server/index.js';
+} from '../../../../src/toolkit/rpc/index.js';
+import { RpcServer } from '../../../../src/toolkit/rpc/server/index.js';
 import type { Transport } from './transports.js';
 
 export interface RigOptions {

@@ -1,7 +1,7 @@
-import { noopLogger } from '../../../src/toolkit/base/index.js';
-import { type Dialer, type Listener, memoryNetwork } from '../../../src/toolkit/rpc/index.js';
-import { listenLocally, webSocketListener } from '../../../src/toolkit/rpc/server/websocket-listener.js';
-import { webSocketDialer } from '../../../src/toolkit/rpc/websocket-dialer.js';
+import { noopLogger } from '../../../../src/toolkit/base/index.js';
+import { type Dialer, type Listener, memoryNetwork } from '../../../../src/toolkit/rpc/index.js';
+import { listenLocally, webSocketListener } from '../../../../src/toolkit/rpc/server/websocket-listener.js';
+import { webSocketDialer } from '../../../../src/toolkit/rpc/websocket-dialer.js';
 
 export interface Transport {
   readonly dialer: Dialer;

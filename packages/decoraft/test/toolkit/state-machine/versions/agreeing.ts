@@ -6,8 +6,8 @@ import {
   type SessionId,
   encodeTimestampedProposal,
   encodeOperationTable,
-} from '../../../src/toolkit/protocol/index.js';
-import { type Applied, Replica, type StateMachine } from '../../../src/toolkit/state-machine/index.js';
+} from '../../../../src/toolkit/protocol/index.js';
+import { type Applied, Replica, type StateMachine } from '../../../../src/toolkit/state-machine/index.js';
 import { call, jsonCodec } from '../fixtures.js';
 
 /** The session opened by the second entry, {@link OPEN}; the first agrees on machines. */

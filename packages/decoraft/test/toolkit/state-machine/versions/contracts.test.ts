@@ -4,8 +4,8 @@ import {
   type Operation,
   type Proposal,
   prependContractHash,
-} from '../../../src/toolkit/protocol/index.js';
-import { getOperations, type StateMachine } from '../../../src/toolkit/state-machine/index.js';
+} from '../../../../src/toolkit/protocol/index.js';
+import { getOperations, type StateMachine } from '../../../../src/toolkit/state-machine/index.js';
 import { add, activate, apply, OPEN, createReplica, said } from './agreeing.js';
 import { FirstLedger, SecondLedger } from './ledgers.js';
 

@@ -1,12 +1,12 @@
 import { describe, expect, it } from 'vitest';
-import { encodeOperationTable, machineId, type Proposal } from '../../../src/toolkit/protocol/index.js';
+import { encodeOperationTable, machineId, type Proposal } from '../../../../src/toolkit/protocol/index.js';
 import {
   cmd,
   defineOperations,
   Replica,
   type StateMachine as Machine,
   StateMachine,
-} from '../../../src/toolkit/state-machine/index.js';
+} from '../../../../src/toolkit/state-machine/index.js';
 import { jsonCodec, createTable } from '../fixtures.js';
 import { add, apply, applyAll, OPEN, said } from './agreeing.js';
 

@@ -1,5 +1,5 @@
-import { defineMigration, defineRelease } from '../../../../../test/support/releases.js';
-import type { OperationTable } from '../../../src/toolkit/protocol/index.js';
+import { defineMigration, defineRelease } from '../../../../../../test/support/releases.js';
+import type { OperationTable } from '../../../../src/toolkit/protocol/index.js';
 import {
   cmd,
   defineOperations,
@@ -7,7 +7,7 @@ import {
   qry,
   StateMachine,
   sub,
-} from '../../../src/toolkit/state-machine/index.js';
+} from '../../../../src/toolkit/state-machine/index.js';
 import { createTable } from '../fixtures.js';
 
 const text = { kind: 'string' } as const;

@@ -1,19 +1,19 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { defineMigration } from '../../../../../test/support/releases.js';
-import { scaled } from '../../../../../test/support/seeds.js';
+import { defineMigration } from '../../../../../../test/support/releases.js';
+import { scaled } from '../../../../../../test/support/seeds.js';
 import {
   type MachineDefinition,
   type Proposal,
   type Schema,
   encodeOperationTable,
-} from '../../../src/toolkit/protocol/index.js';
+} from '../../../../src/toolkit/protocol/index.js';
 import {
   defineOperations,
   getOperations,
   Replica,
   removeSessions,
-} from '../../../src/toolkit/state-machine/index.js';
+} from '../../../../src/toolkit/state-machine/index.js';
 import { call, jsonCodec } from '../fixtures.js';
 import {
   add,

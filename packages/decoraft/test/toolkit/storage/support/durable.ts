@@ -1,7 +1,10 @@
-import { DecoraftError, type Logger, type LogLevel } from '../../../src/toolkit/base/index.js';
-import { durableStorage, type DurableStorageOptions } from '../../../src/toolkit/storage/durable-storage.js';
-import { SimulatedDisk } from '../../../src/toolkit/storage/simulated.js';
-import type { LogStoreWithStatistics } from '../../../src/toolkit/storage/storage.js';
+import { DecoraftError, type Logger, type LogLevel } from '../../../../src/toolkit/base/index.js';
+import {
+  durableStorage,
+  type DurableStorageOptions,
+} from '../../../../src/toolkit/storage/durable-storage.js';
+import { SimulatedDisk } from '../../../../src/toolkit/storage/simulated.js';
+import type { LogStoreWithStatistics } from '../../../../src/toolkit/storage/storage.js';
 import { NODE_A } from './entries.js';
 
 export const SEGMENT_BYTES = 4_096;

@@ -6,7 +6,7 @@ import type {
   LogReader,
   NodeId,
   Term,
-} from '../../../src/toolkit/raft/index.js';
+} from '../../../../src/toolkit/raft/index.js';
 
 export const NODE_A = 'a' as NodeId;
 

@@ -1,8 +1,8 @@
 import { expect } from 'vitest';
-import type { AppendBatch, Entry, HardState } from '../../../src/toolkit/raft/index.js';
-import type { LogBase } from '../../../src/toolkit/storage/log/log-change.js';
-import type { SimulatedDisk } from '../../../src/toolkit/storage/simulated.js';
-import type { LogStoreWithStatistics } from '../../../src/toolkit/storage/storage.js';
+import type { AppendBatch, Entry, HardState } from '../../../../src/toolkit/raft/index.js';
+import type { LogBase } from '../../../../src/toolkit/storage/log/log-change.js';
+import type { SimulatedDisk } from '../../../../src/toolkit/storage/simulated.js';
+import type { LogStoreWithStatistics } from '../../../../src/toolkit/storage/storage.js';
 import { openOn, type Sizes } from './durable.js';
 import { allEntries, hardState, at as index } from './entries.js';
 import {

@@ -1,12 +1,12 @@
 import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { Logger } from '../../../src/toolkit/base/index.js';
-import type { Disk } from '../../../src/toolkit/storage/disk.js';
-import { durableStorage } from '../../../src/toolkit/storage/durable-storage.js';
-import { nodeDisk } from '../../../src/toolkit/storage/node-disk.js';
-import { SimulatedDisk } from '../../../src/toolkit/storage/simulated.js';
-import type { LogStoreWithStatistics } from '../../../src/toolkit/storage/storage.js';
+import type { Logger } from '../../../../src/toolkit/base/index.js';
+import type { Disk } from '../../../../src/toolkit/storage/disk.js';
+import { durableStorage } from '../../../../src/toolkit/storage/durable-storage.js';
+import { nodeDisk } from '../../../../src/toolkit/storage/node-disk.js';
+import { SimulatedDisk } from '../../../../src/toolkit/storage/simulated.js';
+import type { LogStoreWithStatistics } from '../../../../src/toolkit/storage/storage.js';
 import { SEGMENT_BYTES } from './durable.js';
 import { NODE_A } from './entries.js';
 

@@ -1,6 +1,6 @@
 import { afterEach } from 'vitest';
-import type { LogStore } from '../../../src/toolkit/raft/index.js';
-import type { Storage } from '../../../src/toolkit/storage/storage.js';
+import type { LogStore } from '../../../../src/toolkit/raft/index.js';
+import type { Storage } from '../../../../src/toolkit/storage/storage.js';
 import { entries, hardState, NODE_A } from './entries.js';
 import { save, snapshot } from './snapshots.js';
 

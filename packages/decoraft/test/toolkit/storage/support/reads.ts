@@ -1,5 +1,5 @@
-import type { Disk } from '../../../src/toolkit/storage/disk.js';
-import type { SimulatedDisk } from '../../../src/toolkit/storage/simulated.js';
+import type { Disk } from '../../../../src/toolkit/storage/disk.js';
+import type { SimulatedDisk } from '../../../../src/toolkit/storage/simulated.js';
 
 /** A disk that counts the bytes read from each file. */
 export interface CountedReads {

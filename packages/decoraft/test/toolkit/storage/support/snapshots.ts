@@ -9,7 +9,7 @@ import type {
   SnapshotDescription,
   SnapshotMetadata,
   Term,
-} from '../../../src/toolkit/raft/index.js';
+} from '../../../../src/toolkit/raft/index.js';
 
 /** A complete snapshot with its data, which is small in these tests. */
 export interface Snapshot extends SnapshotMetadata {

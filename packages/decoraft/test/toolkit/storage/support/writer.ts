@@ -3,7 +3,7 @@
  * takes snapshots and compacts the log. Prints `open` once, and the last index after every acknowledged
  * batch.
  */
-import { durableStorage } from '../../../src/toolkit/storage/durable-storage.js';
+import { durableStorage } from '../../../../src/toolkit/storage/durable-storage.js';
 import { at, batch, hardState, NODE_A } from './entries.js';
 import { save, snapshot } from './snapshots.js';
 
