@@ -303,16 +303,16 @@ it.each([
   expect((await runExample(file)).trim().split('\n')).toEqual(comments.map(([, line]) => line));
 });
 
-it('one port serves several groups, one of which starts at run time', { tags: 'long' }, async () => {
-  expect(await runExample('groups.ts')).toBe('stock: 7\nreturned: 1\nmain, orders, returns-eu\n');
+it('one port serves several groups', { tags: 'long' }, async () => {
+  expect(await runExample('groups.ts')).toBe('stock: 7\nmain, orders\n');
 });
 
 it('a hand-assembled server hosts several groups', { tags: 'long' }, async () => {
   expect(await runExample('own-groups.ts')).toBe('stock: 7\n');
 });
 
-it('a placed group is created at run time', { tags: 'long' }, async () => {
-  expect(await runExample('grow.ts')).toBe('visits: 1\nnew: orders--2\npears: 3\n');
+it('a placed group is split at run time', { tags: 'long' }, async () => {
+  expect(await runExample('grow.ts')).toBe('new: orders--2\npears: 3\n');
 });
 
 it('members join and leave, and their group gets a new leader', { tags: 'long' }, async () => {

@@ -13,6 +13,7 @@ defineRelease(NewTable, OldTable);
 
 it('finds the placement table of the active release, although the node has a newer one', () => {
   const log = new GroupLog('main', undefined, createReplica({ [PLACEMENT_NAME]: new NewTable() }));
-  log.append(createReplica({ [PLACEMENT_NAME]: new OldTable() }).upgrades.createFirstProposal());
+  const earlier = createReplica({ [PLACEMENT_NAME]: new OldTable() });
+  log.append({ ...earlier.upgrades.createFirstProposal(), onlyFirst: false });
   expect(findTable(log)?.constructor).toBe(OldTable);
 });

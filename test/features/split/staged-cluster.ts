@@ -1,6 +1,6 @@
 import { DELIVER_METHOD, Split } from 'decoraft/internal/features/split';
 import { decodeProposal, groupServiceName, isSplitProposal } from 'decoraft/internal/protocol';
-import { type Dialer, methodId, readFrames, serviceId } from 'decoraft/internal/rpc';
+import { type Dialer, isPart, methodId, PartJoiner, readFrames, serviceId } from 'decoraft/internal/rpc';
 import type { RaftService } from 'decoraft/parts';
 import { FaultyLinks } from '../../support/faulty-links.js';
 import { SplitCluster } from './support.js';
@@ -93,10 +93,19 @@ export class StagedCluster extends SplitCluster {
     return {
       dial: async (...args) => {
         const connection = await links.dial(...args);
-        const send = (message: Uint8Array): void =>
-          this.#hasBlockedDelivery(message)
-            ? void this.#held.push(() => send(message))
-            : connection.send(message);
+        const pass = (whole: Uint8Array, pieces: readonly Uint8Array[]): void => {
+          if (this.#hasBlockedDelivery(whole)) this.#held.push(() => pass(whole, pieces));
+          else for (const piece of pieces) connection.send(piece);
+        };
+        // A large delivery travels in parts, and can only be recognized as a whole.
+        const joiner = new PartJoiner();
+        const parts: Uint8Array[] = [];
+        const send = (message: Uint8Array): void => {
+          if (!isPart(message)) return pass(message, [message]);
+          parts.push(message);
+          const whole = joiner.add(message, Infinity);
+          if (whole) pass(whole, parts.splice(0));
+        };
         return { ...connection, send };
       },
     };

@@ -23,6 +23,6 @@ export {
   planForcedCluster,
   type Survivor,
 } from './maintenance.js';
-export type { NodeDescription, NodeOptions } from './options.js';
+export type { NodeDescription, NodeOptions, ServiceRegistration } from './options.js';
 export { interceptStartNode, type Program, restoreBackup, toProgram } from './program.js';
 export { startNode } from './start-node.js';

@@ -295,7 +295,7 @@ describe('a migration', () => {
         return { points: [...points, ...points] };
       }
     }
-    defineMigration(Doubled, Ranked, {}, parts);
+    defineMigration(Doubled, Ranked, {}, parts && { parts });
     const log = new ScoreLog(Doubled, Ranked, 50);
     log.deploy(Doubled);
     return log;

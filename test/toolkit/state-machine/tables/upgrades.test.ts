@@ -64,7 +64,7 @@ for (const type of [InCents, Repaired])
     define(type, 'cents'),
     OnDisk,
     { renamed: { prices: 'cents' } },
-    { [toTableIndexPart('cents', 'price')]: type.name },
+    { parts: { [toTableIndexPart('cents', 'price')]: type.name } },
   );
 const repaired = getDefinition(Repaired);
 defineOperations(Repaired, repaired.table, {

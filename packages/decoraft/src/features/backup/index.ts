@@ -16,5 +16,10 @@ export { isUnreadable } from './archive/history.js';
 export { backup } from './attach.js';
 export { BACKUP_ENTRIES_METHOD, BACKUP_METHOD } from './backup.js';
 export { type BackupOptions, GroupBackup } from './continuous-backup.js';
-export { type BackupDescription, takeBackup, type TakeBackupOptions } from './take-backup.js';
+export {
+  type BackupDescription,
+  type BackupProgress,
+  takeBackup,
+  type TakeBackupOptions,
+} from './take-backup.js';
 export { countBytes } from './count-bytes.js';

@@ -70,4 +70,4 @@ export {
   hashImportedPart,
   toActivatedOperations,
 } from '../../toolkit/state-machine/index.js';
-export { openRepeater, type Repeater, type ToolParts } from './tools.js';
+export { openRepeater, type Repeater, type RestoredErasures, type ToolParts } from './tools.js';

@@ -85,3 +85,4 @@ export {
   type WebSocketOptions,
 } from './websocket-dialer.js';
 export { createNoTimeError, getMaxWaitMs, LONG_SLICE_MS, type WorkScheduler } from './work-scheduler.js';
+export { isPart, PartJoiner } from './parts.js';

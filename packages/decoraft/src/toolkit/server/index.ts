@@ -41,7 +41,8 @@ export {
 export { LeaderClient } from './group/leader-client.js';
 export { findLeaderProblems, findProblems } from './group/leader-problems.js';
 export { OperatorRequest, OperatorService, ServerGroups } from './group/operator-service.js';
-export type { NodePorts, PlacedReplica, RaftServiceOptions } from './group/options.js';
+export type { NodePorts, PlacedReplica, RaftServiceOptions, SegmentOptions } from './group/options.js';
+export type { ChangeOptions } from './group/admin.service.js';
 export {
   findListedAddress,
   isWildcard,

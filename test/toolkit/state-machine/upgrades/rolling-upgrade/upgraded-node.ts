@@ -20,7 +20,7 @@ export interface NodePlace {
 export function getBundlePath(program: string): string {
   return fileURLToPath(
     new URL(
-      `../../../../node_modules/.cache/upgrades/${program.replaceAll('../', '')}/node.mjs`,
+      `../../../../../node_modules/.cache/upgrades/${program.replaceAll('../', '')}/node.mjs`,
       import.meta.url,
     ),
   );
