@@ -281,6 +281,13 @@ export const ROWS: readonly Row[] = [
     changes: ['code-changed Store'],
   },
   {
+    claim: 'partitions are a change of the code',
+    isReleased: true,
+    before: PUT,
+    after: `static readonly partitioned = true; ${PUT}`,
+    changes: ['code-changed Store'],
+  },
+  {
     claim: 'with a release, other arguments break only clients',
     isReleased: true,
     before: PUT,

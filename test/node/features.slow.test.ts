@@ -2,11 +2,18 @@
 import { connect } from 'decoraft/client';
 import { PAUSE_SERVICE, PauseServiceClient, pauses } from 'decoraft/features/pauses';
 import { noopLogger } from 'decoraft/internal/base';
+import { ERASURE_SERVICE, ErasureServiceClient } from 'decoraft/internal/features/erasure';
 import { listFeatures } from 'decoraft/internal/node';
 import { type ClientProposal, encodeProposal, type Proposal } from 'decoraft/internal/protocol';
 import { methodId, openChannel, serviceId } from 'decoraft/internal/rpc';
-import { durableStorage, RaftService, type RaftServiceOptions, RpcServer } from 'decoraft/parts';
-import { ClusterAdmin, createSecret, createToken, entities, startNode } from 'decoraft/server';
+import {
+  durableStorage,
+  memoryStorage,
+  RaftService,
+  type RaftServiceOptions,
+  RpcServer,
+} from 'decoraft/parts';
+import { ClusterAdmin, createSecret, createToken, entities, startNode, takeBackup } from 'decoraft/server';
 import { rmSync } from 'node:fs';
 import { globSync } from 'tinyglobby';
 import { afterEach, describe, expect, it, onTestFinished } from 'vitest';
@@ -84,6 +91,36 @@ describe('a token without roles', () => {
   });
 });
 
+describe("an operator's method", () => {
+  async function connectAsAdmin() {
+    const peers = await freePeers(['a']);
+    const options = { id: 'a', peers, dataDir: createDirectory(), logger: noopLogger };
+    const node = later(await startNode({ ...options, machines: { counter: new Counter() } }));
+    const admin = new ClusterAdmin({ addresses: [node.address] });
+    onTestFinished(() => admin.close());
+    return { admin, node };
+  }
+
+  it('refuses a misspelt option', async () => {
+    const { admin } = await connectAsAdmin();
+    const selection = { state: 'failed', comand: 'counter.add' } as const;
+    await expect(admin.resolveMessages('discard', selection)).rejects.toThrow(
+      'the property "comand" is unknown',
+    );
+  });
+
+  it('refuses the time of an erasure that a snapshot could not store', async () => {
+    const { admin, node } = await connectAsAdmin();
+    const service = new ErasureServiceClient(admin, ERASURE_SERVICE);
+    const targets = { principals: ['bob'], entities: [], shared: [], keepsParents: false };
+    for (const timeMs of [1e300, -1, 1.5])
+      await expect(service.erase({ ...targets, timeMs })).rejects.toThrow(
+        'timeMs must be whole milliseconds',
+      );
+    await node.raft.takeSnapshot();
+  });
+});
+
 describe('a node that lacks a feature of its group', () => {
   async function create(directory: string, address: string, options: Partial<RaftServiceOptions> = {}) {
     const server = later(new RpcServer({ address, logger: noopLogger }));
@@ -121,6 +158,25 @@ describe('a node that lacks a feature of its group', () => {
 
     await (await create(directory, address, { features: [pauses] })).raft.bootstrap(peers);
     await expect.poll(() => client.list()).toContainEqual({ name: 'counter', isPaused: true });
+  });
+
+  it('names it to a client, also if another group of the server has it', async () => {
+    const peers = await freePeers(['a']);
+    const addresses = [peers['a']!];
+    const { raft, server } = await create(createDirectory(), addresses[0]!);
+    await raft.bootstrap(peers);
+    const admin = new ClusterAdmin({ addresses });
+    onTestFinished(() => admin.close());
+    const pause = () => new PauseServiceClient(admin, PAUSE_SERVICE).pause();
+    await expect(pause()).rejects.toThrow('Unimplemented: the node lacks the feature pauses');
+    await expect(takeBackup({ from: addresses, to: createDirectory() })).rejects.toThrow(
+      'lacks the feature backup',
+    );
+
+    const options = { server, id: 'a', group: 'other', storage: memoryStorage(), features: [pauses] };
+    await later(new RaftService(options)).bootstrap(peers);
+    await expect(pause()).rejects.toThrow('Unimplemented: group main lacks the feature pauses');
+    expect(raft.isServing).toBe(true);
   });
 
   it('refuses a workflow', async () => {

@@ -5,6 +5,9 @@ import {
   describeDifference,
   findArgumentDifferences,
   findChangedParts,
+  getIndexDeclaration,
+  hasPartitions,
+  INDEX_PART,
   findFieldChanges,
   findResultDifferences,
   findTableSchema,
@@ -14,6 +17,7 @@ import {
   type Schema,
   TABLE_ROWS,
 } from 'decoraft/internal/protocol';
+import { isDeepStrictEqual } from 'node:util';
 import { type LockedClass, type LockedMachine, type LockedOperation, withOpaqueTypes } from '../lock/lock.js';
 import { toStateTypes } from '../lock/state-types.js';
 import type { DeferredCall } from '../model.js';
@@ -232,8 +236,20 @@ export function listChanges(older: LockedMachine, now: LockedMachine): readonly 
       ...findChangedParts(older.code.fingerprint, now.code.fingerprint).filter(
         (part) => part !== BUNDLE_PART,
       ),
+      ...listChangedDeclarations(older, now),
       ...signatures,
       ...migration,
     ]),
   ];
+}
+
+/** The links are not among them, because they only change with the code that makes the calls. */
+function listChangedDeclarations(older: LockedMachine, now: LockedMachine): readonly string[] {
+  const indexes = Object.keys(older.code.fingerprint).filter((part) => part.startsWith(INDEX_PART));
+  const hasOtherOptions = (part: string): boolean => {
+    const name = part.slice(INDEX_PART.length);
+    return !isDeepStrictEqual(getIndexDeclaration(older, name), getIndexDeclaration(now, name));
+  };
+  const partitions = hasPartitions(older) === hasPartitions(now) ? [] : ['partitioned'];
+  return [...partitions, ...indexes.filter(hasOtherOptions)];
 }

@@ -47,7 +47,7 @@ const NEXT_STEPS: NextSteps = {
   CommandRejected: 'The method threw this error. Check its arguments and the state.',
   ResourceExhausted: 'Run `decoraft group faults` to see the call with its stack.',
   Unimplemented:
-    'Check --group. `get`, `call` and `machine watch` also need nodes without `reflection: false`.',
+    'Check --group, and the features of the node. `get`, `call` and `machine watch` need its reflection service.',
   Unauthenticated:
     "Set DECORAFT_SECRET to the cluster's secret, or DECORAFT_TOKEN to a token. Start the node with the same secret: `node --env-file=.env` reads it from there. For a node without a secret, remove both, also from .env.",
   PermissionDenied: 'Set DECORAFT_SECRET, or DECORAFT_TOKEN to a token with the required role.',

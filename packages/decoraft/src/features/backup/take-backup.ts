@@ -31,6 +31,7 @@ import {
   methodId,
   serviceId,
 } from '../../toolkit/rpc/index.js';
+import { explainMissingFeature } from '../../toolkit/server/index.js';
 import type { ObjectStore } from '../../toolkit/storage/index.js';
 import { BACKUP_ENTRIES_METHOD, BACKUP_METHOD, type BackupHeader, PLACED_GROUPS_METHOD } from './backup.js';
 import { countBytes } from './count-bytes.js';
@@ -231,7 +232,8 @@ async function requestFrom<Result>(
     const channel = await options.channels.channel(address, { signal });
     return await request({ ...options, address, channel, signal, timeout });
   } catch (thrown) {
-    throw timeout.reason ?? thrown;
+    const lacksMethod = hasCode(thrown, 'Unimplemented') && !getDetail(thrown, 'isAbsent');
+    throw timeout.reason ?? (lacksMethod ? explainMissingFeature('backup', thrown) : thrown);
   } finally {
     timeout.end();
   }

@@ -192,7 +192,10 @@ function listMachines({ machines }: Replica) {
   return machines.activations.listed.filter(({ name }) => !name.startsWith('decoraft.'));
 }
 
-function checkTargets({ entities, principals, shared }: ErasureTargets): void {
+function checkTargets({ entities, principals, shared, timeMs = 0 }: EraseRequest): void {
+  // Snapshots and backups could not store another time.
+  if (!Number.isSafeInteger(timeMs) || timeMs < 0)
+    throw new DecoraftError('InvalidArgument', `timeMs must be whole milliseconds since 1970, got ${timeMs}`);
   const addresses = [...entities, ...shared];
   for (const { key } of addresses) checkEntityKey('erase', key);
   for (const id of principals) checkErasedPrincipal(id);

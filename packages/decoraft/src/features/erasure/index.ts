@@ -21,6 +21,7 @@
  */
 export { erasure } from './attach.js';
 export type { CleanupFailures } from './cleanup.js';
+export { ERASURE_SERVICE } from './client.js';
 export { ErasureRepeater } from './erase-again.js';
 export { Eraser } from './eraser.js';
 export {
@@ -32,6 +33,7 @@ export {
   type RowPage,
 } from './export.js';
 export { type EraseProposal, Erasures } from './feature.js';
+export { ErasureServiceClient } from './generated/erasure-service.client.js';
 export { getErasureFingerprint } from './memory.js';
 export type { DataLocation, DataReport, DataSubject, ErasureReport, ExportedData } from './report.js';
 export {

@@ -1,9 +1,9 @@
-import { DecoraftError, hasCode } from '../../toolkit/base/index.js';
+import { DecoraftError, getDetail, hasCode } from '../../toolkit/base/index.js';
 import { getClusterFingerprint } from '../../toolkit/host/index.js';
 import { groupServiceName, inGroup } from '../../toolkit/protocol/index.js';
 import type { Entry } from '../../toolkit/raft/index.js';
 import { decodeValue, encodeValue, methodId, serviceId } from '../../toolkit/rpc/index.js';
-import { ClusterAdmin, type ClusterAdminOptions } from '../../toolkit/server/index.js';
+import { ClusterAdmin, type ClusterAdminOptions, explainMissingFeature } from '../../toolkit/server/index.js';
 import { BACKUP_ENTRIES_METHOD } from '../backup/index.js';
 import { REPAIR_SERVICE } from './client.js';
 import { RepairServiceClient } from './generated/repair-service.client.js';
@@ -70,6 +70,8 @@ export class RepairClient {
         return entries;
       } catch (thrown) {
         if (hasCode(thrown, 'PermissionDenied', 'Unauthenticated')) throw thrown;
+        const lacksMethod = hasCode(thrown, 'Unimplemented') && !getDetail(thrown, 'isAbsent');
+        if (lacksMethod) throw explainMissingFeature('backup', thrown);
       }
     }
     return undefined;

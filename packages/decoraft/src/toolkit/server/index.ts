@@ -56,3 +56,4 @@ export { RaftService } from './group/raft-service.js';
 export { findCache } from './group/server-cache.js';
 export { addHealth, addReflection, reflect } from './group/standard-services.js';
 export { StartChecks } from './group/start-checks.js';
+export { explainMissingFeature } from './group/missing-feature.js';

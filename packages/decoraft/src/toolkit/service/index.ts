@@ -12,3 +12,4 @@
  */
 export { defineService, rpc, type RpcOptions, RpcService } from './rpc-service.js';
 export { checkResult, findFinalError } from './methods.js';
+export type { ProcedureDescription } from './methods.js';

@@ -10,12 +10,10 @@ import type { CallOptions, ServiceCaller, ServiceTarget } from '../../client/ind
 import { callPeer } from '../../host/index.js';
 import {
   ADMIN_SERVICE,
-  checkMessageSelection,
   DEFAULT_GROUP,
   GROUP_METHOD,
   type GroupInfo,
   groupServiceName,
-  type MessageList,
   type MessageSelection,
 } from '../../protocol/index.js';
 import { type ChannelOptions, ChannelPool, decodeValue, serviceId } from '../../rpc/index.js';
@@ -103,12 +101,6 @@ export class ClusterAdmin extends AdminServiceClient implements ServiceTarget {
    */
   survey(): Promise<ClusterSurvey> {
     return this.#connections.survey();
-  }
-
-  /** Refuses a misspelt condition, which the node would ignore. */
-  override async listMessages(selection: MessageSelection): Promise<MessageList> {
-    checkMessageSelection(selection);
-    return super.listMessages(selection);
   }
 
   /** Needs no `to` in the selection: it only resolves the messages that exist at the call. */

@@ -17,9 +17,11 @@ import {
   type StrandedReport,
   type StrandedRequest,
 } from '../../protocol/index.js';
+import type { Method } from '../../rpc/index.js';
 import { rpc } from '../../service/index.js';
 import { AdminServiceClient } from './generated/admin-service.client.js';
 import { type OperatorRequest, OperatorService } from './operator-service.js';
+import { refuseUndeclared } from './refuse-undeclared.js';
 import { noteStrandedCalls } from './rollback-preview.js';
 
 /** A part of a split group that is down delays the preview of a rollback by this time. */
@@ -35,6 +37,11 @@ export interface ChangeOptions {
  */
 export class AdminService extends OperatorService {
   static override readonly roles = ['decoraft:admin'];
+
+  /** People write these arguments. If a misspelt condition were dropped, it would select all messages. */
+  override get methods(): readonly Method[] {
+    return super.methods.map(refuseUndeclared);
+  }
 
   /** Lets a learner become a voter when it has caught up. Fails with `NotFound` for an unknown member. */
   @rpc async promote(id: string): Promise<void> {

@@ -1,8 +1,9 @@
-import { DecoraftError, retry } from '../../base/index.js';
+import { DecoraftError, getDetail, retry } from '../../base/index.js';
 import type { CallOptions, ServiceTarget } from '../../client/index.js';
 import { callPeer, type Channels, type HostPorts, type PeerCall } from '../../host/index.js';
 import { GROUP_METHOD, inGroup } from '../../protocol/index.js';
 import { decodeValue, encodeValue, serviceId } from '../../rpc/index.js';
+import { explainMissingFeature } from './missing-feature.js';
 
 export interface LeaderClientOptions extends Pick<HostPorts, 'clock' | 'waits'> {
   readonly channels: Pick<Channels, 'channel'>;
@@ -140,8 +141,13 @@ export function toServiceTarget(
   return {
     services: {
       async call({ args, name: method, service }, options = {}) {
-        const id = typeof service === 'string' ? serviceId(service) : service.id;
-        return decodeValue(await send({ method, payload: encodeValue(args), service: id }, options));
+        const { id, name } =
+          typeof service === 'string' ? { id: serviceId(service), name: service } : service;
+        try {
+          return decodeValue(await send({ method, payload: encodeValue(args), service: id }, options));
+        } catch (thrown) {
+          throw getDetail(thrown, 'isAbsent') ? explainMissingFeature(name, thrown) : thrown;
+        }
       },
       stream({ name }) {
         throw new DecoraftError('InvalidArgument', `${name} is a stream; call it through connect()`);

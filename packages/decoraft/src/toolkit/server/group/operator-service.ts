@@ -11,6 +11,7 @@ import { DEFAULT_GROUP, encodeProposal, GROUP_METADATA, type Proposal } from '..
 import { type CallContext, type Caller, decodeValue, type Method, serviceId } from '../../rpc/index.js';
 import type { RpcServer } from '../../rpc/server/index.js';
 import { RpcService } from '../../service/index.js';
+import { explainMissingFeature } from './missing-feature.js';
 import type { GroupStatus } from './group-status.js';
 
 /** A key in the metadata of a forwarded call, which is never forwarded again. */
@@ -54,13 +55,13 @@ export class OperatorRequest {
 
 /** The base of services whose methods concern one group. They must not be streams. */
 export abstract class OperatorService extends RpcService {
-  readonly #id: number;
+  readonly #name: string;
   readonly #groups: ServerGroups;
   #request: OperatorRequest | undefined;
 
   constructor(name: string, groups: ServerGroups) {
     super();
-    this.#id = serviceId(name);
+    this.#name = name;
     this.#groups = groups;
   }
 
@@ -86,7 +87,7 @@ export abstract class OperatorService extends RpcService {
   async #handle(method: UnaryMethod, payload: Uint8Array, call: CallContext): Promise<Uint8Array> {
     const name = call.metadata[GROUP_METADATA] ?? DEFAULT_GROUP;
     const forward = (leaderAddress: string): Promise<Uint8Array> =>
-      new LeaderForwarder(this.#id, this.#groups.channels, { [FORWARDED]: '1' }).call(
+      new LeaderForwarder(serviceId(this.#name), this.#groups.channels, { [FORWARDED]: '1' }).call(
         { leaderAddress },
         method.name,
         payload,
@@ -95,7 +96,9 @@ export abstract class OperatorService extends RpcService {
     const mayForward = call.metadata[FORWARDED] === undefined;
     const host = mayForward ? this.#groups.chooseOtherHost(name) : undefined;
     try {
-      return await (host ? forward(host) : this.#handleHere(this.#groups.get(name), method, payload, call));
+      return await (host
+        ? forward(host)
+        : this.#handleHere(this.#groups.get(name, this.#name), method, payload, call));
     } catch (thrown) {
       const { leaderAddress } = DecoraftError.from(thrown);
       if (!mayForward || !hasCode(thrown, 'NotLeader') || leaderAddress === undefined) throw thrown;
@@ -132,7 +135,10 @@ export class ServerGroups {
   /** Set if the cluster places groups. */
   placed: PlacedGroups | undefined;
   readonly #server: RpcServer;
-  readonly #groups = new Map<string, GroupStatus>();
+  readonly #groups = new Map<
+    string,
+    { readonly status: GroupStatus; readonly services: readonly string[] }
+  >();
   readonly #services = new Set<string>();
   /** Rises with each choice of a host, so that a repeated call tries the next one. */
   #turn = 0;
@@ -149,13 +155,13 @@ export class ServerGroups {
 
   /** The connections to other nodes, which all running groups share. */
   get channels() {
-    const groups = [...this.#groups.values()];
+    const groups = Array.from(this.#groups.values(), ({ status }) => status);
     return (groups.find(({ servingNode }) => servingNode) ?? groups[0]!).ports.channels;
   }
 
   /** Adds a group, and registers the services that the server still lacks. */
   add(group: GroupStatus, services: Readonly<Record<string, OperatorServiceClass>>): void {
-    this.#groups.set(group.group, group);
+    this.#groups.set(group.group, { status: group, services: Object.keys(services) });
     for (const [name, Service] of Object.entries(services)) {
       if (!this.#services.has(name)) this.#server.register(name, new Service(name, this));
       this.#services.add(name);
@@ -163,22 +169,29 @@ export class ServerGroups {
   }
 
   delete(group: GroupStatus): void {
-    if (this.#groups.get(group.group) === group) this.#groups.delete(group.group);
+    if (this.#groups.get(group.group)?.status === group) this.#groups.delete(group.group);
   }
 
-  /** @throws DecoraftError `Unavailable` */
-  get(name: string): GroupStatus {
+  /**
+   * Returns a group for one of its services.
+   *
+   * @throws DecoraftError `Unavailable`; `Unimplemented` if only other groups have the feature of that service.
+   */
+  get(name: string, service: string): GroupStatus {
     const group = this.#groups.get(name);
-    if (group) return group;
-    throw createRefusal(
-      'Unavailable',
-      `group ${JSON.stringify(name.slice(0, 80))} does not run on this node`,
-    );
+    if (!group)
+      throw createRefusal(
+        'Unavailable',
+        `group ${JSON.stringify(name.slice(0, 80))} does not run on this node`,
+      );
+    // The entries of the feature would stop all members of this group.
+    if (!group.services.includes(service)) throw explainMissingFeature(service, undefined, `group ${name}`);
+    return group.status;
   }
 
   /** Returns `undefined` if this node serves the group itself, or no other node is known to. */
   chooseOtherHost(name: string): string | undefined {
-    if (this.#groups.get(name)?.servingNode) return undefined;
+    if (this.#groups.get(name)?.status.servingNode) return undefined;
     const hosts = this.placed?.findHosts(name) ?? [];
     return hosts[this.#turn++ % hosts.length];
   }

@@ -8,6 +8,7 @@ import {
   describeOperation,
   findArgumentDifferences,
   findChangedParts,
+  SUBSCRIPTIONS_NAME,
   findFieldChanges,
   type Operation,
   type OperationTable,
@@ -133,7 +134,9 @@ export function createUnregisteredError({ name, names, release }: ActivatedOpera
     `. If its name has changed, register it as \`renamed(machine, { was: ${was} })\`, or list that in the \`formerNames\` of its class. ` +
     `To delete the machine with its data, run \`npx decoraft machine remove ${name}\` while a majority ` +
     'runs such a build, and then start this node again';
-  const message = `${problem}; start a build that does${name.startsWith('decoraft.') ? '' : remedies}`;
+  const builtInRemedy = name === SUBSCRIPTIONS_NAME ? ', with the feature of decoraft/features/export' : '';
+  const remedy = name.startsWith('decoraft.') ? builtInRemedy : remedies;
+  const message = `${problem}; start a build that does${remedy}`;
   return new DecoraftError('SchemaMismatch', message, {
     data: { missing, unrunnable: name, unregistered },
   });
