@@ -264,7 +264,10 @@ export class SimulatedNetwork {
         const delayMs = this.#reach(call, resolve, fail);
         if (delayMs !== undefined) process.schedule(delayMs, 'redial', attempt);
       };
-      signal.addEventListener('abort', () => fail());
+      signal.addEventListener('abort', () => {
+        this.#retryingDials.delete(call);
+        fail();
+      });
       attempt();
     });
   }

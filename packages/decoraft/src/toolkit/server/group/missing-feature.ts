@@ -3,7 +3,7 @@ import { DecoraftError } from '../../base/index.js';
 /**
  * Returns the error of a call that needs a missing feature.
  *
- * @param name That of the feature, or of its service: `pauses` or `decoraft.pauses`.
+ * @param name The name of the feature, or of its service: `pauses` or `decoraft.pauses`.
  * @param cause The node's own error, which only has the ID of the service or method.
  */
 export function explainMissingFeature(name: string, cause: unknown, place = 'the node'): DecoraftError {

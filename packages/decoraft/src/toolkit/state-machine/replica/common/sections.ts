@@ -80,7 +80,7 @@ export function createSection<State>(section: DataSection<State>): Section {
 /** Whether the name of a section, or the kind of an entry, is that of a feature which a node may lack. */
 export const isOfFeature = (name: string): boolean => name.includes('.');
 
-/** @param name That of the feature, or of one of its entries or sections. */
+/** @param name The name of the feature, or of one of its entries or sections. */
 export function createMissingFeatureError(place: string, name: string): DecoraftError {
   const [feature] = name.slice(0, 40).split('.');
   const problem = `${place} needs the feature ${feature}, which this node lacks`;
