@@ -149,6 +149,12 @@ describe('a group', () => {
     expect(warnings).toEqual(['the disk is old']);
   });
 
+  it('refuses DECORAFT_BACKUP without the feature backup', async () => {
+    vi.stubEnv('DECORAFT_BACKUP', pathToFileURL(createDirectory()).href);
+    const server = await listen();
+    expect(() => createGroup(server, {})).toThrow('add backup() of decoraft/features/backup');
+  });
+
   it('is backed up if DECORAFT_BACKUP is set', async () => {
     const backups = createDirectory();
     vi.stubEnv('DECORAFT_BACKUP', pathToFileURL(backups).href);

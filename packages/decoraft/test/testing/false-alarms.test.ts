@@ -99,35 +99,43 @@ describe('the check of progress', () => {
     }));
 });
 
-it('a rolling restart waits for a dial that a power cut has left without a response', () =>
-  runScript(3, async (script) => {
-    const { cluster, pass } = script;
-    const dialer = cluster.nodes.find((node) => node !== cluster.leader)!;
-    const target = cluster.nodes.findLast((node) => node !== cluster.leader)!;
-    target.process!.pause();
-    cluster.hold(dialer, 'killed');
-    cluster.release(dialer);
-    await pass(100);
-    cluster.hold(target, 'power-cut');
-    cluster.release(target);
-    await pass(1_000);
-    await expect(restartInTurn(script)).resolves.toBeUndefined();
-  }));
+/** Of four voters, a successor needs the vote of another follower. */
+describe('a hand-over waits for a dial', () => {
+  const listFollowers = ({ cluster }: Script) => cluster.nodes.filter((node) => node !== cluster.leader);
 
-it('a rolling restart waits for a dial whose SYN a partition has swallowed', () =>
-  runScript(3, async (script) => {
-    const { cluster, pass, world } = script;
-    const followers = cluster.nodes.filter((node) => node !== cluster.leader);
-    const ids: readonly string[] = followers.map(({ id }) => id);
-    const heal = world.network.links.cut((from, to) => ids.includes(from) && ids.includes(to));
-    for (const node of followers) {
+  async function restart({ cluster, pass }: Script, nodes: readonly SimulatedNode[]): Promise<void> {
+    for (const node of nodes) {
       cluster.hold(node, 'killed');
       cluster.release(node);
       await pass(50);
     }
-    heal();
-    await expect(restartInTurn(script)).resolves.toBeUndefined();
-  }));
+  }
+
+  it.each([0, 1, 2])('that a power cut of follower %i has left without a response', (at) =>
+    runScript(4, async (script) => {
+      const { cluster, pass } = script;
+      const followers = listFollowers(script);
+      const target = followers[at]!;
+      target.process!.pause();
+      await restart(script, followers.toSpliced(at, 1));
+      cluster.hold(target, 'power-cut');
+      cluster.release(target);
+      await pass(1_000);
+      await expect(handOver(script)).resolves.toBeUndefined();
+    }),
+  );
+
+  it('whose SYN a partition has swallowed', () =>
+    runScript(4, async (script) => {
+      const followers = listFollowers(script);
+      const ids: readonly string[] = followers.map(({ id }) => id);
+      const heal = script.world.network.links.cut((from, to) => ids.includes(from) && ids.includes(to));
+      await restart(script, followers);
+      await script.pass(1_000);
+      heal();
+      await expect(handOver(script)).resolves.toBeUndefined();
+    }));
+});
 
 it('a node may delete the empty log of a learner that has crashed', { tags: 'slow' }, async () => {
   const deletedMembers: string[] = [];
@@ -149,7 +157,7 @@ it('a node may delete the empty log of a learner that has crashed', { tags: 'slo
   await runScript(4, script, placement);
 });
 
-function restartInTurn(script: Script): Promise<void> {
+function handOver(script: Script): Promise<void> {
   const { cluster, world } = script;
   const maintenance = new Maintenance({
     world,
@@ -157,7 +165,7 @@ function restartInTurn(script: Script): Promise<void> {
     operator: new Operator(world, cluster),
     clients: [],
     progress: createProgress(script),
-    faults: new Set(['kill']),
+    faults: new Set(['transfer']),
     random: () => 0.9,
     until: (isDone) => world.run(isDone),
   });

@@ -45,7 +45,7 @@ export const SIMULATOR: readonly Mutation[] = [
   {
     name: 'the simulator restarts a leader while a dial hangs',
     test: 'packages/decoraft/test/testing/false-alarms.test.ts',
-    title: 'a rolling restart waits for a dial',
+    title: 'that a power cut of follower',
     file: 'packages/decoraft/src/testing/maintenance.ts',
     find: '    await until(() => !world.network.hasLostDial);\n',
     replace: '',
@@ -53,7 +53,7 @@ export const SIMULATOR: readonly Mutation[] = [
   {
     name: 'the simulator restarts a leader while a dial waits for its next SYN',
     test: 'packages/decoraft/test/testing/false-alarms.test.ts',
-    title: 'a rolling restart waits for a dial whose SYN',
+    title: 'whose SYN a partition',
     file: 'packages/decoraft/src/testing/network.ts',
     find: '      this.#retryingDials.set(call, target);\n',
     replace: '',

@@ -3,7 +3,7 @@ import { Split } from 'decoraft/internal/features/split';
 import { toTableIndexPart } from 'decoraft/internal/protocol';
 import { defineOperations, getDefinition } from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { defineMigration, defineRelease } from '../../../support/releases.js';
 import { define, Scripted, TableLog } from './table-log.js';
 
@@ -84,6 +84,9 @@ const listCents = ({ cents }: Any) =>
     .map(({ indexKey, value }) => [indexKey, value]);
 const listProblems = ({ replica }: TableLog<Any>) =>
   replica.upgrades.listReleases()[0]!.staged?.indexes.flatMap(({ problems }) => problems);
+/** Returns a build that cannot migrate any more rows. */
+const withoutReleases = (type: new () => Scripted) =>
+  defineOperations(class extends type {}, getDefinition(type).table);
 const toCents = (length: number) => Array.from({ length }, (_, price) => [100 * price, 100 * price]);
 
 describe.each([
@@ -202,7 +205,7 @@ describe.each([
 
   it('rows migrate once, and need their release until the sweep has passed', () => {
     const log = upgrade(OnDisk, InCents, 300);
-    const Pruned = defineOperations(class extends InCents {}, getDefinition(InCents).table);
+    const Pruned = withoutReleases(InCents);
     log.run(({ prices }) => prices.set(5, 5));
     log.settle(1);
     log.run(({ cents }) => cents.set(298, cents.get(298)!));
@@ -416,9 +419,40 @@ it('the child of a split finishes the migration of its rows', () => {
   const child = log.startSplit(0);
   while (!child.replica.get(Split).isReady) log.deliver(child);
   child.settle();
+  child.restart(() => entities(withoutReleases(InCents)));
   expect(child.read(listCents)).toEqual(toCents(300));
   log.settle();
   expect(log.replica.rows.bytes).toBe(0);
+});
+
+it('a child that is ahead of its parent migrates the rows that arrive with the hand-over', () => {
+  class Doubled extends Scripted {
+    static override readonly migrateRows = { prices: (price: number) => 2 * price };
+
+    prices = table<number, number>();
+
+    override migrate(): object {
+      return {};
+    }
+  }
+  defineMigration(define(Doubled, 'prices'), OnDisk);
+  const log = new TableLog<Any>(() => entities(OnDisk));
+  const child = log.startSplit(0);
+  let count = 0;
+  while (log.replica.get(Split).children.length === 0) {
+    const price = ++count;
+    log.run(({ prices }) => prices.set(price, price));
+    log.deliver(child);
+  }
+  child.restart(() => entities(Doubled));
+  // As if the parent were itself a part, whose root has already switched.
+  vi.spyOn(child.replica.get(Split), 'isAbandoned').mockReturnValue(false);
+  child.activate();
+  child.settle();
+  log.deliver(child);
+  child.settle();
+  child.restart(() => entities(withoutReleases(Doubled)));
+  expect(child.read(({ prices }) => prices.get(count))).toBe(2 * count);
 });
 
 it('rows migrate from a class whose constructor had other arguments', () => {
