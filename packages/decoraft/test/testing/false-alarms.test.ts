@@ -115,7 +115,7 @@ describe('a hand-over waits for a dial', () => {
     runScript(4, async (script) => {
       const { cluster, pass } = script;
       const followers = listFollowers(script);
-      const target = followers[at]!;
+      const target = followers.at(at)!;
       target.process!.pause();
       await restart(script, followers.toSpliced(at, 1));
       cluster.hold(target, 'power-cut');
