@@ -31,11 +31,19 @@ export function quorumFacts(): Check {
    * ignores them.
    */
   const unseen = new Set<string>();
+  /**
+   * The nodes that have sent a message since their last observed step. That only lasts if a node is still starting:
+   * its group already votes and stores entries, but the simulator has no probe of it yet.
+   */
+  const starting = new Set<string>();
+  const isUnknown = (id: string): boolean => unseen.has(id) || starting.has(id);
   let latestTerm = FIRST_TERM;
 
   return {
     steppedUnseen: (id) => void unseen.add(id),
+    sent: ({ from }) => void starting.add(from),
     stepped: (node) => {
+      starting.delete(node.id);
       const { status } = node.raft;
       if (!status) return;
       const before = seen.get(node.id);
@@ -56,7 +64,7 @@ export function quorumFacts(): Check {
           'elected-by-a-majority',
           status,
           configurations,
-          (id) => unseen.has(id) || votes.mayBeFor(id, status.term, node.id),
+          (id) => isUnknown(id) || votes.mayBeFor(id, status.term, node.id),
         );
         return;
       }
@@ -72,14 +80,14 @@ export function quorumFacts(): Check {
           'committed-by-a-majority',
           { ...status, commit: change.index },
           [earlier.configuration],
-          (id) => unseen.has(id) || holders.has(id, change.index, change.term),
+          (id) => isUnknown(id) || holders.has(id, change.index, change.term),
         );
       }
       assertQuorum(
         'committed-by-a-majority',
         status,
         configurations,
-        (id) => unseen.has(id) || holders.has(id, status.commit, term),
+        (id) => isUnknown(id) || holders.has(id, status.commit, term),
       );
     },
   };
