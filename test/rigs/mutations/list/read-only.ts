@@ -41,4 +41,18 @@ export const READ_ONLY: readonly Mutation[] = [
     find: 'copyKey(key)',
     replace: 'key',
   },
+  {
+    name: 'shared objects: a query sees one object as two',
+    test: 'test/toolkit/state-machine/shared-objects/shared-objects.slow.test.ts',
+    file: 'packages/decoraft/src/toolkit/state-machine/fields/read-only/views.ts',
+    find: 'self.source.includes(self.run.findSource(item),',
+    replace: 'self.source.includes(item,',
+  },
+  {
+    name: 'shared objects: a roll-back keeps a pushed element',
+    test: 'test/toolkit/state-machine/shared-objects/shared-objects.slow.test.ts',
+    file: 'packages/decoraft/src/toolkit/state-machine/fields/undo-log.ts',
+    find: 'log.onRollback(() => (target.length = length));',
+    replace: '',
+  },
 ];
