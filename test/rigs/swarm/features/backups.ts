@@ -20,6 +20,8 @@ import { createViolation, type EndedRun, type Feature } from '../feature.js';
 
 /** For this long after a phase of a split, only some parts have uploaded it. Random moments rarely hit that. */
 const SPLIT_UPLOAD_MS = 300;
+/** What a restore suggests if the latest state is out of reach. */
+const ADVICE = /is missing; .* with --group (\S+) --before (\d+)$/;
 
 /**
  * A continuous backup to a store with outages. After the run, the store is restored as it was at a random
@@ -79,7 +81,13 @@ async function restore(from: Bucket, { options, stage }: EndedRun, random: Rando
     : { ...describeGroup(build), membership: options.membership, placement: options.splits ? {} : undefined };
   const directory = mkdtempSync(join(tmpdir(), 'decoraft-swarm-'));
   try {
-    await restoreBackup({ ...code, from, directory, random, id: 'n1', address: 'n1:1' });
+    const request = { ...code, from, directory, random, id: 'n1', address: 'n1:1' };
+    await restoreBackup(request).catch((thrown: unknown) => {
+      // A purge waits for the backup only for a while. Until a snapshot follows that gap, an operator must choose.
+      const [, group, before] = ADVICE.exec(getErrorMessage(thrown)) ?? [];
+      if (group === undefined || options.settings?.maxHistoryMs === undefined) throw thrown;
+      return restoreBackup({ ...request, group, before: Number(before) });
+    });
     return readdirSync(directory, { recursive: true, encoding: 'utf8' })
       .filter((path) => statSync(join(directory, path)).isFile())
       .toSorted()

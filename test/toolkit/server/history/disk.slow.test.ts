@@ -1,5 +1,7 @@
+import type { Catalog } from 'decoraft/internal/features/backup';
 import { expect, it } from 'vitest';
 import { Bucket } from '../../../features/backup/bucket.js';
+import { readCatalogs } from '../../../features/backup/read-archive.js';
 import type { VirtualOptions } from '../../../support/virtual-cluster.js';
 import { startWorld } from './world.js';
 
@@ -65,6 +67,23 @@ it('a store that is down and a stuck export keep old files only for a while', as
   await pass(MAX_MS / 2);
   expect(findHolders(SECRET)).toEqual([]);
   await expect(stuck.chunks()[Symbol.asyncIterator]().next()).rejects.toThrow('was closed');
+});
+
+it('a purge during an outage leaves a gap in the backup, which later entries do not hide', async () => {
+  const bucket = new Bucket();
+  const { pass, write } = await start({ backup: () => ({ to: bucket }) });
+  await pass(1_500);
+  const [{ ranges: before }] = (await readCatalogs({ to: bucket })) as [Catalog];
+  bucket.isDown = true;
+  await write('in the gap');
+  await pass(MAX_MS);
+  // The entries arrive again, but not yet the snapshot that they continue.
+  Object.assign(bucket, { isDown: false, hangs: /\.snapshot$/ });
+  await write('after the gap');
+  await pass(6_000);
+  const [{ ranges, segments }] = (await readCatalogs({ to: bucket })) as [Catalog];
+  expect(ranges).toEqual(before);
+  expect(segments.at(-1)!.firstIndex).toBeGreaterThan(ranges.at(-1)!.lastIndex + 1);
 });
 
 it('a node that cannot purge shows that, and catches up later', async () => {

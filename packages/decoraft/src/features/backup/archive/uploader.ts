@@ -216,7 +216,10 @@ export class Uploader {
       this.#chain = await this.#beginChain(history);
       if (snapshot) {
         const gap = `the states after entry ${index} and before entry ${this.#chain.index} cannot be restored`;
-        logger.log('error', `the backup has a gap: ${gap}; to survive longer outages, raise maxBacklogBytes`);
+        logger.log(
+          'error',
+          `the backup has a gap: ${gap}; to survive longer outages, raise maxBacklogBytes and maxHistoryMs`,
+        );
       }
     }
     this.#reviewAtMs = clock.monotonicMs() + getReviewMs(this.#options);
