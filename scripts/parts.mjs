@@ -50,6 +50,7 @@ export const BENCHMARKS = {
   disk: ['a state that exceeds the heap', 'npx tsx bench/state/disk.ts'],
   entities: ['a million entities on three nodes', 'npx tsx bench/state/entities.ts'],
   'fan-out': ['events to many subscribers', 'npx tsx bench/fan-out/main.ts'],
+  fields: ['loops over the fields of a machine, against plain objects', 'npx tsx bench/fields/main.ts'],
   full: ['writes until the nodes are full', 'npx tsx bench/state/full.ts'],
   hostile: ['an honest client during attacks', 'npx tsx bench/hostile/main.ts'],
   indexes: ['changes of a large index', 'npx tsx bench/state/indexes.ts'],

@@ -77,8 +77,8 @@ export const MEMOS: readonly Mutation[] = [
     name: 'a memo from within a rule serves a query',
     test: PARTS,
     file: `${TRANSACTION}/nested-requests.ts`,
-    find: '${action} ${isInRule} ',
-    replace: '${action} ',
+    find: 'action, isInRule, args ===',
+    replace: 'action, args ===',
   },
   {
     name: 'a memo from within a rule runs again with checks',
@@ -91,8 +91,8 @@ export const MEMOS: readonly Mutation[] = [
     name: 'a memo admits to each prefix of a nested index',
     test: RANDOM,
     file: `${TRANSACTION}/nested-requests.ts`,
-    find: '`=${key}` : `:${args}`',
-    replace: "`=${key}` : kind === 'check' ? '' : `:${args}`",
+    find: "id: args === '' ?",
+    replace: "id: args === '' || kind === 'check' ?",
   },
   {
     name: 'a memo admits to each prefix of a watched index',

@@ -68,7 +68,7 @@ export const NESTED_CALLS: readonly Mutation[] = [
     name: 'nested calls: a live join misses the entities that it has read',
     test: LIVE,
     file: `${MACHINE}/transaction/nested-calls.ts`,
-    find: 'this.#group.live.observe(machine)',
+    find: 'live.observe(machine)',
     replace: 'undefined',
   },
   {

@@ -1,7 +1,8 @@
 import type { Mutation } from '../mutation.js';
 
 const RUN = 'packages/decoraft/src/toolkit/state-machine/fields/read-only/read-only-run.ts';
-const VIEWS = 'packages/decoraft/src/toolkit/state-machine/fields/read-only/views.ts';
+const PROXIES = 'packages/decoraft/src/toolkit/state-machine/fields/proxies';
+const KEPT = 'test/toolkit/state-machine/shared-objects/kept-proxies.test.ts';
 const READS = 'test/toolkit/state-machine/read-only/reads.test.ts';
 const WRITES = 'test/toolkit/state-machine/read-only/writes.slow.test.ts';
 
@@ -9,29 +10,29 @@ export const READ_ONLY: readonly Mutation[] = [
   {
     name: 'read-only: a callback receives the stored element',
     test: WRITES,
-    file: VIEWS,
-    find: 'callback.call(receiver, this.show(item), at, this.proxy)',
+    file: `${PROXIES}/arrays.ts`,
+    find: 'callback.call(receiver, shown, at, this.proxy)',
     replace: 'callback.call(receiver, item, at, this.proxy)',
   },
   {
     name: 'read-only: a query receives the stored date',
     test: WRITES,
-    file: RUN,
-    find: 'new Date((source as Date).getTime())',
-    replace: 'source',
+    file: 'packages/decoraft/src/toolkit/state-machine/fields/object-graph.ts',
+    find: 'return new Date(value.getTime());',
+    replace: 'return value;',
   },
   {
     name: 'read-only: native code compares the proxies of Maps',
     test: READS,
-    file: VIEWS,
-    find: 'if (key === Symbol.toStringTag) this.run.demandCopy(source);',
+    file: `${PROXIES}/collections.ts`,
+    find: 'key === Symbol.toStringTag ||',
     replace: '',
   },
   {
     name: 'read-only: a live query misses changes within its result',
     test: READS,
     file: RUN,
-    find: 'this.observer?.readDeeply(sources);',
+    find: 'this.noteDeepRead(sources);',
     replace: '',
   },
   {
@@ -44,15 +45,36 @@ export const READ_ONLY: readonly Mutation[] = [
   {
     name: 'shared objects: a query sees one object as two',
     test: 'test/toolkit/state-machine/shared-objects/shared-objects.slow.test.ts',
-    file: 'packages/decoraft/src/toolkit/state-machine/fields/read-only/views.ts',
-    find: 'self.source.includes(self.run.findSource(item),',
-    replace: 'self.source.includes(item,',
+    file: `${PROXIES}/arrays.ts`,
+    find: '[self.call.find(item), ...from]',
+    replace: '[item, ...from]',
   },
   {
     name: 'shared objects: a roll-back keeps a pushed element',
     test: 'test/toolkit/state-machine/shared-objects/shared-objects.slow.test.ts',
-    file: 'packages/decoraft/src/toolkit/state-machine/fields/undo-log.ts',
-    find: 'log.onRollback(() => (target.length = length));',
+    file: `${PROXIES}/arrays.ts`,
+    find: 'log.onRollback(() => (source.length = length));',
     replace: '',
+  },
+  {
+    name: 'kept proxies: the digest has the path of an earlier call',
+    test: 'test/toolkit/state-machine/shared-objects/shared-objects.slow.test.ts',
+    file: `${PROXIES}/handler.ts`,
+    find: 'this.hash = undefined;',
+    replace: '',
+  },
+  {
+    name: 'kept proxies: a call sees the deletions of a failed command',
+    test: KEPT,
+    file: `${PROXIES}/handler.ts`,
+    find: 'this.pending = undefined;',
+    replace: '',
+  },
+  {
+    name: 'kept proxies: a command writes to an object that it has not reached',
+    test: KEPT,
+    file: `${PROXIES}/proxies.ts`,
+    find: 'callNumber === this.callNumber && this.#call',
+    replace: 'callNumber >= 0 && this.#call',
   },
 ];

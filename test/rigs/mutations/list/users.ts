@@ -344,8 +344,8 @@ export const USERS: readonly Mutation[] = [
   {
     name: 'quotas: a measurement misses deletions',
     test: 'test/toolkit/rpc/security/ledger.slow.test.ts',
-    file: 'packages/decoraft/src/toolkit/state-machine/fields/undo-log.ts',
-    find: 'this.#applyChanges(copy);',
+    file: 'packages/decoraft/src/toolkit/state-machine/fields/proxies/collections.ts',
+    find: 'pending.applyTo(copy);',
     replace: '',
   },
   {

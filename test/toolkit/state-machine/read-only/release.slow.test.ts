@@ -115,7 +115,7 @@ it('the keys in the page of an index are copies, also when they come from the ca
 it('a query cannot change an object that a library has kept from a command', async () => {
   const { cluster, diary } = await start();
   await cluster.during(diary.keep());
-  await expect(cluster.during(diary.popKept())).rejects.toThrow('kept from an earlier command');
+  await expect(cluster.during(diary.popKept())).rejects.toThrow('kept from an earlier call');
   expect(await cluster.during(diary.read())).toHaveLength(1);
 });
 

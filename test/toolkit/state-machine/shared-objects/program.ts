@@ -155,8 +155,9 @@ function writeArray(array: Value[], operation: number, operand: Value, number: n
   }
 }
 
-/** Both fields begin with the same array in them. */
+/** Both fields begin with the same array in them. The crowd is large enough that replicas keep its proxies. */
 export function createRoots(): Roots {
   const shared: Value[] = [1, 2];
-  return { left: { a: shared }, right: new Map([[0, shared]]) };
+  const crowd = Array.from({ length: 120 }, (_, at): Value => (at % 3 === 0 ? [at] : at % 7));
+  return { left: { b: crowd, a: shared }, right: new Map([[0, shared]]) };
 }

@@ -47,6 +47,7 @@ describe.each([
 
         if (random() < 0.3) restarting!.restore(restarting!.snapshot());
         if (random() < 0.5) sleeping!.entities.stores.get(machineId('heap'))?.putToSleep('key');
+        if (random() < 0.3) queried!.proxies.clear();
         // The steady replica runs no query before the last round.
         const readers =
           round === ROUNDS - 1 ? replicas : [queried!, random() < 0.5 ? restarting! : sleeping!];

@@ -1,7 +1,9 @@
 import { cmd, qry, StateMachine, table } from 'decoraft';
-import { defineOperations } from 'decoraft/internal/state-machine';
+import { CacheBudget, defineOperations } from 'decoraft/internal/state-machine';
 import { testMachine } from 'decoraft/testing';
-import { expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { RowStore } from '../../../../packages/decoraft/src/toolkit/rows/row-store.js';
+import { TableLog, Words } from './table-log.js';
 
 const shared = { count: 1 };
 const VALUES: Record<string, unknown> = {
@@ -25,11 +27,18 @@ class Shelf extends StateMachine {
     this.rows.set([1], VALUES[name]);
   }
 
+  @cmd readInLog(): void {
+    this.read();
+  }
+
   @qry read(): void {
     seen = [this.rows.get([1]), this.rows.range({ limit: 1 }), this.rows.index('all').page({ limit: 1 })];
   }
 }
-defineOperations(Shelf, 'machine Shelf\ncmd put(name: string): void\nqry read(): void\n');
+defineOperations(
+  Shelf,
+  'machine Shelf\ncmd put(name: string): void\ncmd readInLog(): void\nqry read(): void\n',
+);
 
 /** Returns each object once, so the length also shows which objects are shared. */
 function listObjects(root: object): object[] {
@@ -41,6 +50,11 @@ function listObjects(root: object): object[] {
   return [...objects];
 }
 
+const isConstant = (root: object): boolean =>
+  listObjects(root).every(
+    (object) => Object.isFrozen(object) && (Array.isArray(object) || object.constructor === Object),
+  );
+
 const describeObject = (object: object) => [
   Object.isFrozen(object),
   Object.getPrototypeOf(object)?.constructor,
@@ -51,16 +65,61 @@ it.each(Object.keys(VALUES))('no read notices that a row with %s has become hot'
   const shelf = testMachine(new Shelf());
   shelf.put(name);
   shelf.read();
-  // The first query has decoded the stored bytes. The later ones copy from the cache.
-  for (let round = 0; round < 3; round++) {
+  // The first query has decoded the stored bytes. The later calls read the cache.
+  for (const method of ['read', 'read', 'read', 'readInLog', 'readInLog'] as const) {
     const earlier = seen;
-    shelf.read();
+    shelf[method]();
     expect(seen).toStrictEqual(earlier);
     expect(listObjects(seen).map(describeObject)).toEqual(listObjects(earlier).map(describeObject));
-    expect(listObjects(seen).filter((object) => listObjects(earlier).includes(object))).toEqual([]);
+    const kept = listObjects(seen).filter((object) => listObjects(earlier).includes(object));
+    expect(method === 'read' ? kept.filter((object) => !isConstant(object)) : kept).toEqual([]);
   }
 
   shelf.put('a flat object');
   shelf.read();
   expect(seen[0]).toStrictEqual(VALUES['a flat object']);
+});
+
+it('queries share a cached row that cannot change', () => {
+  const shelf = testMachine(new Shelf());
+  shelf.put('nested objects');
+  shelf.read();
+  shelf.read();
+  const [earlier] = seen;
+  shelf.read();
+  expect(seen[0]).toBe(earlier);
+});
+
+describe('the rows that commands write', () => {
+  /** Returns a function that counts the reads of the engine during a query. */
+  function fill(cache: CacheBudget, count: number) {
+    const log = new TableLog(() => new Words(), { cache });
+    const engine = [vi.spyOn(RowStore.prototype, 'read'), vi.spyOn(RowStore.prototype, 'list')];
+    onTestFinished(() => engine.forEach((spy) => spy.mockRestore()));
+    for (let left = count; left > 0; left -= 100) log.run((self) => self.add(100));
+    return (query: (self: Words) => unknown) => {
+      for (const spy of engine) spy.mockClear();
+      return { value: log.read(query), reads: engine.flatMap((spy) => spy.mock.calls).length };
+    };
+  }
+
+  it('are cached while there is room, with their indexes', () => {
+    const read = fill(new CacheBudget(), 1_000);
+    expect(read(({ words }) => [words.get(0), words.get(999), words.get(1_000)])).toEqual({
+      value: ['word', 'word', undefined],
+      reads: 0,
+    });
+    expect(read(({ words }) => words.index('word').range({ limit: 1_000 }).length)).toEqual({
+      value: 1_000,
+      reads: 0,
+    });
+  });
+
+  it('fill about half of the cache at most, and so displace nothing', () => {
+    const cache = new CacheBudget(400_000);
+    const read = fill(cache, 5_000);
+    expect(cache.evictionCount).toBe(0);
+    expect(cache.bytes).toBeLessThan(0.6 * cache.maxBytes);
+    expect(read(({ words }) => words.range({ min: 4_500, limit: 1_000 }).length).value).toBe(500);
+  });
 });

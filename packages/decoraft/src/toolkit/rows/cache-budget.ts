@@ -91,6 +91,10 @@ export class CacheBudget {
     return this.bytes - (this.pinned?.queue ? this.pinned.bytes : 0);
   }
 
+  get isHalfFree(): boolean {
+    return this.bytes < this.maxBytes / 2;
+  }
+
   /** Whether a cache may take more before the next {@link trim}. */
   hasRoom(addedBytes: number): boolean {
     return this.#countedBytes + addedBytes < this.maxBytes + Math.min(this.maxBytes / 8, MAX_EXCESS_BYTES);

@@ -12,7 +12,7 @@ export function findRow(store: RowStore, key: RowKey): CachedRow | undefined {
   const { cache } = store;
   const page = cache.find(key);
   if (page) {
-    page.uses += 1;
+    page.noteRead();
     return page.get(key);
   }
   const value = store.read(key);
@@ -30,7 +30,7 @@ export function scanRows(store: RowStore, range: RowRange, limit: number) {
   for (let rest = range; rest.from < rest.to;) {
     const page = store.cache.findFirst(rest);
     const wanted = limit - rows.length;
-    if (page) page.uses += 1;
+    page?.noteRead();
     for (const row of page
       ? page.list(rest, wanted)
       : readRows(store, rest, wanted, MAX_SCAN_BYTES - bytes)) {
@@ -44,11 +44,20 @@ export function scanRows(store: RowStore, range: RowRange, limit: number) {
   return { rows, stoppedAt: undefined };
 }
 
+/** Implements `MachineRows.expectWrites`. */
+export function expectWrites(store: RowStore, range: RowRange): void {
+  const { cache } = store;
+  if (!cache.budget.isHalfFree || cache.findFirst(range)) return;
+  const rows = store.list(range, Infinity, MAX_SCAN_BYTES).map(([key, value]) => new CachedRow(key, value));
+  if (weighAll(rows) < MAX_SCAN_BYTES) cache.addSpare(range, rows);
+}
+
+const weighAll = (rows: readonly CachedRow[]): number => rows.reduce((sum, row) => sum + row.weight, 0);
+
 /** Reads like `RowStore.list`, and offers the rows to the cache. */
 function readRows(store: RowStore, range: RowRange, limit: number, maxBytes: number): readonly CachedRow[] {
   const rows = store.list(range, limit, maxBytes).map(([key, value]) => new CachedRow(key, value));
-  const bytes = rows.reduce((sum, row) => sum + row.weight, 0);
-  const isWholeRange = rows.length < limit && bytes < maxBytes;
+  const isWholeRange = rows.length < limit && weighAll(rows) < maxBytes;
   const covered = isWholeRange ? range : getRangeThrough(range, rows.at(-1)!.fullKey);
   store.cache.offer(covered, range.isReversed ? rows.toReversed() : rows);
   return rows;

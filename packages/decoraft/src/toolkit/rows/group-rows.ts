@@ -1,6 +1,6 @@
 import type { CreateRowDatabase, Row, RowDatabase, RowKey, RowRange } from '../base/index.js';
 import { CacheBudget } from './cache-budget.js';
-import { findRow, scanRows } from './cached-reads.js';
+import { expectWrites, findRow, scanRows } from './cached-reads.js';
 import { MACHINE_PREFIX_BYTES, encodeUint32 } from './keys.js';
 import type { DeferredRow, RowSource } from './layer.js';
 import { MemoryDatabase } from './memory-database.js';
@@ -24,6 +24,8 @@ export interface MachineRows {
    */
   replace(key: RowKey, before: Uint8Array | undefined, after: Uint8Array | undefined): number;
   delete(key: RowKey): void;
+  /** Lets the cache keep the rows that will be written to a small range, while it has room. None may be deferred. */
+  expectWrites(range: RowRange): void;
   /**
    * Like {@link set}, for a value that often changes again before it is read. Until the row is saved,
    * {@link list} only has its key. A later write of the key ends the deferral.
@@ -96,6 +98,10 @@ export class GroupRows {
         return this.#store.replace(toFullKey(key), current, after)?.words[0] ?? 0;
       },
       delete: (key) => this.#store.set(toFullKey(key), undefined),
+      expectWrites: ({ from, to }) => {
+        if (!this.hidden.has(machine))
+          expectWrites(this.#store, { from: toFullKey(from), to: toFullKey(to) });
+      },
       defer: (key, source) => this.#store.defer(toFullKey(key), source),
       find: (key) => (this.hidden.has(machine) ? undefined : findRow(this.#store, toFullKey(key))),
       scan: ({ from, isReversed, to }, limit) => {

@@ -11,6 +11,9 @@
  * A read of `d` now needs no disk. A write of `d` joins the first page, and a write of `m` is not cached. Every write
  * also goes to the write buffer, so any page can be dropped at any time.
  *
+ * A growing table gets a page while it is still small, so its later rows are cached from their first write. Such *spare*
+ * pages only grow while half of the budget is free, so a large import displaces nothing.
+ *
  * The pages of scans are in a tree. The pages of single keys are in a hash table, which is several times as fast, and
  * which scans ignore. So a row may be in two pages.
  */
@@ -42,7 +45,7 @@ export interface MachineRow {
   readonly key: RowKey;
   readonly value: Uint8Array;
   /**
-   * Returns the decoded form, which all readers share, and so must not change. Each row must always receive the same
+   * Returns the decoded form, which all readers share, and so must not change. Each row must always receive an equal
    * decoder. Returns `undefined` outside of the cache, and for the first use: most such rows are not read again.
    */
   findDecoded?<Decoded extends object>(decoder: RowDecoder<Decoded>): Decoded | undefined;
@@ -101,6 +104,8 @@ export class Page extends CacheItem {
   readonly to: RowKey;
   /** Sorted by key. */
   readonly rows: CachedRow[];
+  /** Whether no read has used the page, or the one from which it was divided. */
+  isSpare = false;
   readonly #cache: RowCache;
 
   constructor(cache: RowCache, { from, to }: RowRange, rows: CachedRow[]) {
@@ -115,6 +120,11 @@ export class Page extends CacheItem {
 
   get budget(): CacheBudget {
     return this.#cache.budget;
+  }
+
+  noteRead(): void {
+    this.uses += 1;
+    this.isSpare = false;
   }
 
   get(key: RowKey): CachedRow | undefined {
@@ -180,7 +190,13 @@ export class RowCache {
     this.budget.addLater(weighPage(range, rows), () => this.#fill(range, rows));
   }
 
-  /** The same for the read of one key. */
+  /** Like {@link offer}, for rows that no call has read. The user's code must not be running. */
+  addSpare(range: RowRange, rows: readonly CachedRow[]): void {
+    this.budget.finishAdditions();
+    this.#fill(range, rows, true);
+  }
+
+  /** Like {@link offer}, for the read of one key. */
   offerSingle(row: CachedRow): void {
     const key = row.fullKey;
     const range = { from: key, to: `${key}\0` };
@@ -203,13 +219,13 @@ export class RowCache {
 
     const page = this.#findScanned(key);
     if (!page) return;
-    if (!hasRoom) return this.drop(page);
+    if (!hasRoom || (page.isSpare && !this.budget.isHalfFree)) return this.drop(page);
     const { length } = page.rows;
     page.set(key, value);
     const isOverfull = page.bytes > MAX_PAGE_BYTES && page.rows.length > length;
     if (!isOverfull && page.rows.length > 0) return;
     this.drop(page);
-    this.#addPages(page, page.rows);
+    this.#addPages(page, page.rows, page.isSpare);
   }
 
   drop(page: Page): void {
@@ -226,23 +242,24 @@ export class RowCache {
   }
 
   /** The pages at both ends of the range stay. The pages within it are replaced, so that small pages merge. */
-  #fill(range: RowRange, rows: readonly CachedRow[]): void {
+  #fill(range: RowRange, rows: readonly CachedRow[], isSpare = false): void {
     const from = this.#findScanned(range.from)?.to ?? range.from;
     const to = this.#findScanned(range.to)?.from ?? range.to;
     if (from >= to) return;
     for (const [, page] of this.#pages.getRange(from, to, false)) this.drop(page);
-    this.#addPages({ from, to }, rows.slice(countBefore(rows, from), countBefore(rows, to)));
+    this.#addPages({ from, to }, rows.slice(countBefore(rows, from), countBefore(rows, to)), isSpare);
   }
 
-  #addPages({ from, to }: RowRange, rows: CachedRow[]): void {
+  #addPages({ from, to }: RowRange, rows: CachedRow[], isSpare: boolean): void {
     if (rows.length > 1 && weighRows(rows) > 0.75 * MAX_PAGE_BYTES) {
       const half = rows.length >> 1;
       const middle = rows[half]!.fullKey;
-      this.#addPages({ from, to: middle }, rows.slice(0, half));
-      this.#addPages({ from: middle, to }, rows.slice(half));
+      this.#addPages({ from, to: middle }, rows.slice(0, half), isSpare);
+      this.#addPages({ from: middle, to }, rows.slice(half), isSpare);
       return;
     }
     const page = new Page(this, rows.length > 0 ? { from, to } : this.#absorbEmpty({ from, to }), rows);
+    page.isSpare = isSpare;
     this.#pages.set(page.from, page);
     this.budget.add(page);
   }

@@ -9,7 +9,7 @@
  * - `realm/`: the context of a call, with its clock and its random numbers. Start with `context.ts`.
  * - `api/`: the base class, the decorators, `event`, `table`, `entities` and `ref`.
  * - `fields/`: checks, encodes and rolls back the fields of one machine. Start with `machine-state.ts`.
- *   `read-only/` shows them to queries, rules and indexes, from `read-only-run.ts`.
+ *   `proxies/` shows them to the user's code, and `read-only/` keeps queries, rules and indexes from writing.
  * - `semantics/`: the rules and constants by which a log becomes a state, by version. Start with `versions.ts`.
  * - `replica/`: the parts of the replicated state:
  *   - `common/` has the terms of all parts: the result of an entry, the position of a command, a message, a shortage.

@@ -42,12 +42,7 @@
  * semantics: see `semantics/versions.ts`.
  */
 import { assertInvariant, DecoraftError, runUserCode } from '../../../toolkit/base/index.js';
-import {
-  type IndexPage,
-  type IndexRange,
-  type MachineId,
-  mergePages,
-} from '../../../toolkit/protocol/index.js';
+import { type IndexPage, type IndexRange, type MachineId } from '../../../toolkit/protocol/index.js';
 import type { RegisteredMachine } from '../../../toolkit/state-machine/replica/machines/registration.js';
 import type { ReplicaCore } from '../../../toolkit/state-machine/replica/replica-core.js';
 import type {
@@ -193,10 +188,7 @@ export class Workflows implements ReplicaFeature {
 
   /** Returns a page of one of the indexes of `Workflow`. After a split, the page only has the runs of this group. */
   readPage<Index extends RunIndex>(machine: MachineId, index: Index, range: IndexRange): RunPage<Index> {
-    const ownPart = this.#getIndexes(machine).open(index, index).readPage(range);
-    const page: IndexPage<{ key: unknown }> = mergePages([ownPart], range, (value) =>
-      this.#core.codec.decode(value),
-    );
+    const page: IndexPage<{ key: unknown }> = this.#getIndexes(machine).open(index, index).select(range)();
     return page as RunPage<Index>;
   }
 

@@ -10,7 +10,7 @@ import { bytesToKey, keyToBytes } from '../../../toolkit/base/index.js';
 import { fromRunError, type StableError } from '../../../toolkit/protocol/index.js';
 import type { StateMachine, ValueCodec } from '../../../toolkit/state-machine/api/machine.js';
 import type { MachineClass } from '../../../toolkit/state-machine/replica/machines/definition.js';
-import { unwrap } from '../../../toolkit/state-machine/fields/undo-log.js';
+import { unwrap } from '../../../toolkit/state-machine/fields/proxies/handler.js';
 import { createRejection } from './journal-codec.js';
 import { createLimitError, getStep, type Journal, type RunEvent, type Step } from './journal.js';
 import { type AwaitedStep, type Completion, Replay } from './replay.js';

@@ -1,5 +1,13 @@
 /** Classifies, copies and restores the objects that the fields of a machine hold. */
-import { areEqualBytes, getBytes, hasDataPrototype, isSecret, normalizeNaN } from '../../base/index.js';
+import {
+  areEqualBytes,
+  createMemory,
+  getBytes,
+  getMemoryClass,
+  hasDataPrototype,
+  isSecret,
+  normalizeNaN,
+} from '../../base/index.js';
 import { isEvent } from '../api/event.js';
 import { TableField } from '../api/table.js';
 import { isOrdinaryClass } from './private-fields.js';
@@ -78,7 +86,8 @@ export function removeProperties(date: object): void {
 
 /** The content of a date or of binary data at one moment. */
 interface SavedContent {
-  readonly hasChanged: () => boolean;
+  /** Returns a value that describes the change since then, if there is one. */
+  readonly findChange: () => unknown;
   readonly restore: () => void;
 }
 
@@ -86,7 +95,7 @@ export function saveContent(value: object): SavedContent {
   if (value instanceof Date) {
     const timeMs = value.getTime();
     return {
-      hasChanged: () => !Object.is(value.getTime(), timeMs),
+      findChange: () => (Object.is(value.getTime(), timeMs) ? undefined : value),
       restore() {
         removeProperties(value);
         value.setTime(timeMs);
@@ -96,12 +105,40 @@ export function saveContent(value: object): SavedContent {
   const bytes = getBytes(value);
   const copy = bytes.slice();
   return {
-    hasChanged: () =>
-      !areEqualBytes(bytes, copy) && !areEqualBytes(normalizeNaN(value), normalizeNaN(value, copy)),
+    findChange: () =>
+      haveEqualBytes(bytes, copy)
+        ? undefined
+        : findChangedBlocks(normalizeNaN(value, copy), normalizeNaN(value)),
     restore() {
       if (bytes.length > 0) bytes.set(copy);
     },
   };
+}
+
+/** Hashing bytes costs fifty times as much as comparing them, so a command only hashes the blocks that it has changed. */
+const BLOCK_BYTES = 4_096;
+
+/** Returns the offsets and the contents of the blocks that differ, if there are any. */
+function findChangedBlocks(before: Uint8Array, after: Uint8Array): readonly unknown[] | undefined {
+  const blocks: unknown[] = [];
+  for (let at = 0; at < before.length; at += BLOCK_BYTES) {
+    const block = after.subarray(at, at + BLOCK_BYTES);
+    if (!haveEqualBytes(block, before.subarray(at, at + BLOCK_BYTES))) blocks.push(at, block);
+  }
+  return blocks.length > 0 ? blocks : undefined;
+}
+
+/** For megabytes, the native comparison is many times as fast. Browsers lack it. */
+export function haveEqualBytes(one: Uint8Array, other: Uint8Array): boolean {
+  return typeof Buffer === 'function' ? Buffer.compare(one, other) === 0 : areEqualBytes(one, other);
+}
+
+/** Returns a copy of a date or of binary data, and a secret as it is. Native code would reject their proxies. */
+export function copyContent(value: object): object | undefined {
+  if (value instanceof Date) return new Date(value.getTime());
+  const memory = getMemoryClass(value);
+  if (memory) return createMemory(memory, getBytes(value));
+  return isSecret(value) ? value : undefined;
 }
 
 /** The properties or entries of one object at one moment. */

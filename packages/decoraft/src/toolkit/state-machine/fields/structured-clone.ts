@@ -6,7 +6,7 @@ import { CallContext, getContext } from '../realm/context.js';
 import { getNativeClone, type Realm } from '../realm/realm.js';
 import type { Sources } from '../realm/sources.js';
 import { copyGraph, isReference } from './object-graph.js';
-import { findView } from './read-only/views.js';
+import { findHandler } from './proxies/handler.js';
 
 /** Returns the context for code that receives views or the proxies of an undo log. */
 export function createFieldsContext(realm: Realm | undefined, sources: Sources, where: string): CallContext {
@@ -26,10 +26,10 @@ function cloneWithoutProxies<Value>(value: Value, options?: Parameters<typeof st
 }
 
 function removeProxies(value: unknown): unknown {
-  const view = isReference(value) && !isWithinUndoLog(getContext()) ? findView(value) : undefined;
-  if (!view) return copyGraph(value);
-  view.run.observer?.readDeeply([view.source]);
-  return view.source;
+  const handler = isReference(value) && !isWithinUndoLog(getContext()) ? findHandler(value) : undefined;
+  if (!handler) return copyGraph(value);
+  handler.call.noteDeepRead([handler.source]);
+  return handler.source;
 }
 
 /** The objects of views are proxies too then. */

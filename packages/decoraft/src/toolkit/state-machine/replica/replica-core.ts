@@ -77,6 +77,7 @@ import {
   type SectionData,
 } from './common/sections.js';
 import { type ReplicaSnapshot, SnapshotReader } from './snapshot/snapshot-stream.js';
+import { ProxyCache } from '../fields/proxies/proxy-cache.js';
 import { CursorKey } from './common/cursors.js';
 import { Sweeps } from '../store/sweep/sweeps.js';
 import { TableStores } from '../store/tables/table-stores.js';
@@ -153,6 +154,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
   readonly machines: MachineRegistry;
   readonly subscriptions: Subscriptions;
   readonly rows: GroupRows;
+  readonly proxies: ProxyCache;
   #time = 0;
   #applied = 0;
   /** The parts of the state that snapshots store under a name, in this order. Features add theirs. */
@@ -206,6 +208,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
     const subscriptions = new Subscriptions(limits, machines.activations, features.sinks);
     const dispatcher = new MachineDispatcher(machines, codec, calls);
     this.rows = new GroupRows(options.cache);
+    this.proxies = new ProxyCache(this.rows.cache);
     const live = new LiveResults(this);
     const common = { calls, codec, dispatcher, effects, features, live, machines, subscriptions, tables };
     this.live = live;
@@ -549,6 +552,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
 
   /** Frees the rows and their files. The replica cannot be used afterwards. */
   close(): void {
+    this.proxies.clear();
     this.entities.close();
     this.tables.close();
     this.rows.close();

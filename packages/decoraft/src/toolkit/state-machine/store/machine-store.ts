@@ -26,6 +26,9 @@ import { decodeDirectory, Directories, type Directory, needsRow } from './direct
 import { BLOCKED, GARBAGE, isOwner, readEntityKey } from './keys.js';
 import { createSummary, getConstruction } from './summary.js';
 
+/** The first scan of a smaller table caches all of it anyway. */
+const LARGE_TABLE_ROWS = 128;
+
 export interface RowListeners {
   /** Called before the change of a row is stored, so that `decoraft history replay` can read the old value. Must not throw. */
   beforeRowChange: ((machine: RegisteredMachine, table: string, key: OrderedKey) => void) | undefined;
@@ -127,6 +130,15 @@ export class MachineStore {
     const hash = this.#rows.replace(key, before, after);
     this.#noteChange(key);
     return after ? hash : new Digest().addText(key).value;
+  }
+
+  /** Caches the tables that are about to become large. Must precede the rows that make them so. */
+  expectRows(before: Directory, after: Directory): void {
+    for (const { prefix, size } of after.heads) {
+      if (size < LARGE_TABLE_ROWS) continue;
+      const wasLarge = before.heads.some((head) => head.prefix === prefix && head.size >= LARGE_TABLE_ROWS);
+      if (!wasLarge) this.#rows.expectWrites(toPrefixRange(prefix));
+    }
   }
 
   /** Like {@link replace}, for a directory. */

@@ -162,6 +162,7 @@ export class Draft {
     const { beforeRowChange } = store.listeners;
     for (const change of beforeRowChange ? this.directories : [])
       for (const [table, key] of this.#listTableRows(change)) beforeRowChange!(change.machine, table, key);
+    for (const { after, before } of this.directories) if (after !== before) store.expectRows(before, after);
     // A sum, because the order of the writes has no effect.
     let hash = 0;
     for (const [key, { after, before }] of this.#rows) {

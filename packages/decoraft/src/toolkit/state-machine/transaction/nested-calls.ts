@@ -15,6 +15,7 @@ import {
   DecoraftError,
   getErrorMessageWithoutCode,
   hasCode,
+  PairMap,
   type Principal,
   rethrowFault,
 } from '../../base/index.js';
@@ -27,8 +28,7 @@ import {
   isNotReady,
   isIndex,
   LIST_KEYS,
-  mergePages,
-  toListedItem,
+  type MachineId,
 } from '../../protocol/index.js';
 import type { StateMachine } from '../api/machine.js';
 import { runProbed } from '../realm/probes.js';
@@ -41,7 +41,7 @@ import type { Obstacles } from '../replica/execution/obstacles.js';
 import type { RegisteredMachine } from '../replica/machines/registration.js';
 import type { BoundOperation } from '../replica/registry/operation.js';
 import type { RuleRunner } from '../replica/registry/seams.js';
-import { copyAgain, copyValue } from './copy-value.js';
+import { copyAgain, copyValue } from '../fields/copy-value.js';
 import {
   encodeArguments,
   type NestedPart,
@@ -102,7 +102,7 @@ export class NestedCalls implements EntityCaller, PartRunner, RuleRunner {
   #frame: Frame;
   #timeMs: number | undefined;
   /** By machine and key. Created on first use. Outlasts the runs of a method, so that each entity has one object. */
-  #visits: Map<string, EntityVisit> | undefined;
+  #visits: PairMap<MachineId, string, EntityVisit> | undefined;
   #transaction: OpenTransaction | undefined;
   /** The error that has doomed the call, or else the latest one of a nested call. */
   #failure: DecoraftError | undefined;
@@ -194,10 +194,11 @@ export class NestedCalls implements EntityCaller, PartRunner, RuleRunner {
     return getVerdict();
   }
 
-  /** Must follow the outermost call, and its commit or rollback. Keeps the visited entities in the cache. */
+  /** Must follow the outermost call, and its commit or rollback. Keeps the visited entities and their proxies in the cache. */
   close(): void {
     if (this.#visits) for (const visit of this.#visits.values()) visit.leave();
     this.#visits = undefined;
+    this.#group.proxies.settle();
   }
 
   call(target: RefTarget, key: unknown, args: readonly unknown[]): unknown {
@@ -235,7 +236,7 @@ export class NestedCalls implements EntityCaller, PartRunner, RuleRunner {
       const bound = this.#findIndex(target);
       const { range, where: predicate } = takePredicate(options, bound.where);
       checkIndexRange(range, bound.where);
-      const copy = codec.decode(codec.encode(range)) as IndexRange;
+      const copy = copyValue(codec, range) as IndexRange;
       checkArguments(bound.operation, bound.types, [copy], bound.where);
       const request = this.#toIndexRequest('list', bound, copy);
       if (predicate) return this.#prepareFilteredPage(request, target, predicate);
@@ -256,11 +257,7 @@ export class NestedCalls implements EntityCaller, PartRunner, RuleRunner {
     this.#admit(request, target);
     if (range.count) refuseCall(`${bound.where}: only a prefix has a count; omit where`);
     const readPage = this.#openIndex(bound).select(range);
-    const decode = (value: Uint8Array): unknown => this.#group.codec.decode(value);
-    return () => {
-      const page = readPage((item) => predicate(toListedItem(item, decode)));
-      return mergePages([page], range, decode);
-    };
+    return () => readPage(predicate);
   }
 
   count(target: RefTarget, prefix: unknown): number {
@@ -302,7 +299,9 @@ export class NestedCalls implements EntityCaller, PartRunner, RuleRunner {
     const context = createFieldsContext(findRealm(machine.instance), sources, where);
     context.instance = machine.instance;
     context.command = command;
-    context.tables = this.#findChange(machine, machine.key)?.tables ?? tables.open(machine);
+    context.tables = this.#root.isLogged
+      ? (this.#findChange(machine, machine.key)?.tables ?? tables.open(machine))
+      : tables.openUnlogged(machine);
     if (command) context.log = command.changes.first.fields.log;
     else context.caller = { principal: this.principal, observer: live.run };
     return context;
@@ -409,8 +408,7 @@ export class NestedCalls implements EntityCaller, PartRunner, RuleRunner {
     if (key !== undefined) return this.#invoke(bound, key, readArguments);
     const range = readArguments()[0] as IndexRange;
     const index = this.#openIndex(bound);
-    if (action === 'count') return index.count(range);
-    return mergePages([index.readPage(range)], range, (value) => this.#group.codec.decode(value));
+    return action === 'count' ? index.count(range) : index.select(range)();
   }
 
   #invoke(bound: BoundOperation, key: string, readArguments: () => readonly unknown[]): unknown {
@@ -487,7 +485,14 @@ export class NestedCalls implements EntityCaller, PartRunner, RuleRunner {
   }
 
   #read<Result>(machine: RegisteredMachine, where: string, read: InstanceReader<Result>): Result {
-    return readInstance(machine, where, this.#group.live.observe(machine), read);
+    const { live, proxies } = this.#group;
+    return readInstance(
+      machine,
+      where,
+      live.observe(machine),
+      read,
+      this.#root.obstacles ? undefined : proxies,
+    );
   }
 
   /** Runs code of an instance in a new frame. */
@@ -545,15 +550,14 @@ export class NestedCalls implements EntityCaller, PartRunner, RuleRunner {
   }
 
   #visit(machine: RegisteredMachine, key: string): EntityVisit {
-    this.#visits ??= new Map();
-    const address = `${machine.id}/${key}`;
-    const known = this.#visits.get(address);
+    this.#visits ??= new PairMap();
+    const known = this.#visits.get(machine.id, key);
     if (known) return known;
     const { maxRead } = this.#group.semantics.nestedCalls;
     if (this.#visits.size >= maxRead)
       this.#refuseAtLimit(`one call may read ${maxRead} other entities; read a page at a time`);
     const visit = new EntityVisit(this.#group.entities.stores.get(machine.id)!, key);
-    this.#visits.set(address, visit);
+    this.#visits.set(machine.id, key, visit);
     return visit;
   }
 

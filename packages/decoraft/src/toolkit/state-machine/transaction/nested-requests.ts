@@ -42,10 +42,23 @@ export function toPart(
   isInRule: boolean,
   caller: Principal | undefined,
 ): NestedPart {
+  const scope = findScope(bound, [kind, getAudience(caller), action, isInRule, args === '']);
   // The encoded arguments include the key.
-  const address = args === '' ? `=${key}` : `:${args}`;
-  const id = `${kind} ${getAudience(caller)} ${action} ${isInRule} ${bound.where}${address}`;
-  return { id, kind, action, bound, key, args, isInRule };
+  return { scope, id: args === '' ? (key ?? '') : args, kind, action, bound, key, args, isInRule };
+}
+
+type Traits = readonly unknown[];
+
+/** An operation has few scopes, usually one or two. V8 remembers the hash of a text that is used again. */
+const scopes = new WeakMap<BoundOperation, { readonly traits: Traits; readonly scope: string }[]>();
+
+function findScope(bound: BoundOperation, traits: Traits): string {
+  const all = scopes.get(bound) ?? [];
+  const known = all.find((each) => each.traits.every((trait, at) => trait === traits[at]));
+  if (known) return known.scope;
+  const scope = [...traits, bound.where].join(' ');
+  scopes.set(bound, [...all, { traits, scope }]);
+  return scope;
 }
 
 /** Returns {@link NestedPart.args}. */

@@ -6,6 +6,7 @@ import { rethrowFault } from '../../base/index.js';
 import type { Digest } from '../fields/digest.js';
 import { adoptState } from '../fields/machine-state.js';
 import { Checkpoint, type WriteObserver } from '../fields/object-graph.js';
+import type { ProxyCache } from '../fields/proxies/proxy-cache.js';
 import { UndoLog } from '../fields/undo-log.js';
 import { digestFields } from '../fields/value-digest.js';
 import type { RegisteredMachine } from '../replica/machines/registration.js';
@@ -50,11 +51,12 @@ export const UNPROTECTED: ProtectedFields = {
 export class LoggedFields implements ProtectedFields {
   readonly log: UndoLog;
 
-  constructor(machine: RegisteredMachine, observers: ChangeObservers) {
+  constructor(machine: RegisteredMachine, observers: ChangeObservers, cache?: ProxyCache) {
     const { meter, rehearsal, views, writes } = observers;
     this.log = new UndoLog(
       machine,
       combineObservers(combineObservers(writes, views), meter?.observer ?? rehearsal),
+      cache,
     );
     if (writes) writes.isComplete = true;
   }
@@ -81,7 +83,8 @@ export class CheckpointedFields implements ProtectedFields {
   readonly #machine: RegisteredMachine;
   readonly #checkpoint: Checkpoint;
 
-  constructor(machine: RegisteredMachine, { meter, views, writes }: ChangeObservers) {
+  constructor(machine: RegisteredMachine, { meter, views, writes }: ChangeObservers, cache: ProxyCache) {
+    cache.invalidate(machine.instance);
     if (writes) writes.isComplete = false;
     views?.settle();
     meter?.beforeCheckpoint();

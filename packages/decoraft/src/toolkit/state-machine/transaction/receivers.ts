@@ -1,11 +1,12 @@
 /** Finds the operations that `ref` names, in the active releases of their machines. */
-import { DecoraftError, NO_BYTES } from '../../base/index.js';
+import { DecoraftError, NO_BYTES, PairMap } from '../../base/index.js';
 import {
   createNotReadyError,
   hasPartitions,
   isSystemMachine,
   isWorkflow,
   LIST_KEYS,
+  type MachineId,
   machineId,
   type OperationId,
   operationId,
@@ -23,6 +24,9 @@ interface ReceiverGroup {
   readonly features: Pick<Features, 'ownership'>;
 }
 
+/** By the names of the receiver and of the method. */
+type Operations = PairMap<string, string, BoundOperation>;
+
 /** The code that makes a call. */
 export interface CallSite {
   readonly machine: RegisteredMachine;
@@ -36,12 +40,12 @@ export function refuseCall(problem: string): never {
 
 export class Receivers {
   readonly #group: ReceiverGroup;
-  /** The operations that were found since the last activation, by caller, receiver and method. */
-  readonly #found = new Map<string, BoundOperation>();
+  /** The operations that were found since the last activation, by the caller's machine. */
+  readonly #found = { logged: new Map<MachineId, Operations>(), unlogged: new Map<MachineId, Operations>() };
 
   constructor(group: ReceiverGroup) {
     this.#group = group;
-    group.machines.activations.onChange(() => this.#found.clear());
+    group.machines.activations.onChange(() => Object.values(this.#found).forEach((found) => found.clear()));
   }
 
   /** @throws DecoraftError `InvalidArgument`; `Unavailable` if another release may have the operation. */
@@ -49,9 +53,12 @@ export class Receivers {
     const { features } = this.#group;
     if (features.ownership.hasNeighbours && !hasPartitions(origin.machine.table))
       refuseCall('this group is split; send a message instead');
-    const id = `${origin.isLogged} ${origin.machine.id} ${target.method} ${target.machine}`;
-    const bound = this.#found.get(id) ?? this.#bind(origin, target);
-    this.#found.set(id, bound);
+    const byCaller = origin.isLogged ? this.#found.logged : this.#found.unlogged;
+    const known = byCaller.get(origin.machine.id)?.get(target.machine, target.method);
+    if (known) return known;
+    const bound = this.#bind(origin, target);
+    if (!byCaller.has(origin.machine.id)) byCaller.set(origin.machine.id, new PairMap());
+    byCaller.get(origin.machine.id)!.set(target.machine, target.method, bound);
     return bound;
   }
 

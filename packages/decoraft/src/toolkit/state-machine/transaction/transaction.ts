@@ -218,7 +218,7 @@ export class Transaction implements Command, OpenTransaction {
     const Fields = this.#hasLogs ? LoggedFields : CheckpointedFields;
     const change = this.changes.add(machine, invocation);
     change.record = stored && openRecord(change, stored);
-    change.fields = new Fields(machine, observers);
+    change.fields = new Fields(machine, observers, this.group.proxies);
     return change;
   }
 

@@ -18,7 +18,8 @@ import {
   getParts,
   isReference,
 } from '../../fields/object-graph.js';
-import { type UndoLog, unwrap } from '../../fields/undo-log.js';
+import { unwrap } from '../../fields/proxies/handler.js';
+import type { UndoLog } from '../../fields/undo-log.js';
 import { weighHoles, weighObject, weighSlot } from '../../fields/memory.js';
 
 /** The content of one key of an object or a collection: key and value, only the key for a set, or empty if absent. */
@@ -76,7 +77,7 @@ export class GrowthObserver implements WriteObserver {
     const balance = new Balance();
     // The state holds empty copies of new objects until the commit. The log knows their originals.
     const toVisible = (stored: unknown) =>
-      isReference(stored) && log.findOwned(stored) ? log.wrap(stored) : stored;
+      isReference(stored) && log.findOwned(stored) ? log.show(stored) : stored;
     balance.count(otherData, 1);
     balance.count(this.#fieldsBefore, -1);
     balance.count(Object.values(this.#machine), 1);
@@ -85,7 +86,7 @@ export class GrowthObserver implements WriteObserver {
     balance.addHoles(this.#addedHoles);
     for (const [target, entries] of this.#entriesBefore) {
       // The new entries are read through the proxy, because the object itself still has the keys that were deleted.
-      const proxy = log.wrap(target) as object;
+      const proxy = log.show(target) as object;
       for (const [key, before] of entries) {
         // A new object that was deleted before it became a key is listed again, as its copy.
         if (isReference(key) && log.find(key) !== key) continue;
@@ -97,7 +98,7 @@ export class GrowthObserver implements WriteObserver {
     return balance.settle({
       maxFreedBytes,
       isOld: (object) => log.findOwned(object) !== undefined,
-      read: (object) => (this.#written.has(object) ? (log.wrap(object) as object) : object),
+      read: (object) => (this.#written.has(object) ? (log.show(object) as object) : object),
       cleared: this.#listCleared(),
     });
   }

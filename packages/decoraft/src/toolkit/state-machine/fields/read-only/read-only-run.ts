@@ -6,7 +6,7 @@
  *
  * | object                    | view                           | a write is noticed          |
  * | ------------------------- | ------------------------------ | --------------------------- |
- * | object, array, Map or Set | a proxy: see `views.ts`        | before it happens           |
+ * | object, array, Map or Set | a proxy: see `proxies/`        | before it happens           |
  * | date or binary data       | a copy, which native code needs | after the run, in that copy |
  *
  * No write reaches the state, so there is nothing to undo, even if a time limit ends the code. A write fails the call,
@@ -20,34 +20,30 @@
  * - Generic code, such as `isDeepStrictEqual`, needs a real Map or Set. In the next run, its view is a copy too.
  * - The code has changed a copy. The call fails anyway, and one more run finds the line of that write.
  */
-import {
-  areEqualBytes,
-  createMemory,
-  DecoraftError,
-  getBytes,
-  getDataKind,
-  getMemoryClass,
-  rethrowFault,
-} from '../../../base/index.js';
+import { DecoraftError, getBytes, getDataKind, rethrowFault } from '../../../base/index.js';
 import { resetScope } from '../../realm/realm.js';
 import { findBug } from '../bugs.js';
-import { ALL_KEYS, type Collection, insert } from '../object-graph.js';
+import { ALL_KEYS, type Collection, copyContent, haveEqualBytes, insert } from '../object-graph.js';
+import { type Call, Handler, unwrap } from '../proxies/handler.js';
+import { Proxies } from '../proxies/proxies.js';
+import type { ProxyCache } from '../proxies/proxy-cache.js';
 import { findLine, findRunningLine } from '../source-lines.js';
 import { replaceViews } from './results.js';
-import {
-  ArrayView,
-  CollectionView,
-  findView,
-  ObjectView,
-  type ReadObserver,
-  TracedCopy,
-  type Viewer,
-} from './views.js';
+
+/** Receives the reads of the objects within the fields. */
+export interface ReadObserver {
+  read(target: object, key: unknown): void;
+  /** Receives objects that are read with all their parts. */
+  readDeeply(targets: readonly object[]): void;
+}
 
 export interface ReadOnlyOptions {
   /** Names the code in errors, such as `threads.preview`. */
   readonly where: string;
   readonly observer?: ReadObserver | undefined;
+  /** Keeps the proxies of {@link instance}. Must be missing while a command may be changing that. */
+  readonly cache?: ProxyCache | undefined;
+  readonly instance?: object;
 }
 
 /** The error of a call whose code has tried to write. Its `cause` is the bug, with the stack of the write. */
@@ -74,11 +70,11 @@ export function findLineOfWrite(thrown: unknown): string | undefined {
  * @throws {@link WriteRefused}
  */
 export function runReadOnly<Result>(options: ReadOnlyOptions, read: (run: ReadOnlyRun) => Result): Result {
-  let run = new ReadOnlyRun(options.observer, PROXIED_COLLECTIONS);
+  let run = new ReadOnlyRun(options, PROXIED_COLLECTIONS);
   let ending = run.perform(read);
   while (run.nextRun) {
     resetScope();
-    run = new ReadOnlyRun(options.observer, run.nextRun);
+    run = new ReadOnlyRun(options, run.nextRun);
     ending = run.perform(read);
   }
   const refusal = run.refusal ?? run.checkCopies(read);
@@ -105,13 +101,12 @@ const WRITES_FROZEN = /^Cannot (?:assign to read only|add|delete) property/;
 
 interface ViewSource {
   readonly source: object;
-  readonly place: string;
+  readonly place: unknown;
 }
 
 /** One run of code that may only read, with its views. */
-export class ReadOnlyRun implements Viewer {
-  /** `undefined` after the run, because a library may keep a view. */
-  observer: ReadObserver | undefined;
+export class ReadOnlyRun implements Call {
+  readonly log = undefined;
   /** Set if this run does not count, because native code has received the proxy of a Map or Set. */
   nextRun: RunOptions | undefined;
   /** The table that the code has used last. Its rows are frozen, and need no views. */
@@ -119,17 +114,22 @@ export class ReadOnlyRun implements Viewer {
   /** The error of the first write. */
   refusal: Error | undefined;
   readonly #options: RunOptions;
-  /** By their objects. Created on first use: many queries only read numbers, strings and rows. */
+  readonly #reading: ReadOnlyOptions;
+  readonly #observer: ReadObserver | undefined;
+  /** Borrowed on first use: many queries only read numbers, strings and rows. */
+  #proxies: Proxies | undefined;
+  /** The views that {@link #proxies} lacks, by their objects. */
   #views: Map<object, object> | undefined;
-  /** The arguments of {@link demandCopy}. */
+  /** The arguments of {@link demandOriginal}. */
   #demanded: Set<object> | undefined;
   /** The origins of the views that are copies. */
   #copies: Map<object, ViewSource> | undefined;
   /** Names the line that has read the traced object. Native code may write where no proxy sees it. */
   #refusalOfTraced: Error | undefined;
 
-  constructor(observer: ReadObserver | undefined, options: RunOptions) {
-    this.observer = observer;
+  constructor(reading: ReadOnlyOptions, options: RunOptions) {
+    this.#reading = reading;
+    this.#observer = reading.observer;
     this.#options = options;
   }
 
@@ -143,32 +143,54 @@ export class ReadOnlyRun implements Viewer {
       if (bug) this.#interpret(bug);
       return { kind: 'threw', thrown };
     } finally {
-      this.observer = undefined;
+      const { cache, instance } = this.#reading;
+      this.#proxies?.endCall();
+      if (this.#proxies) cache?.takeBack(instance!, this.#proxies);
     }
   }
 
-  view(value: unknown, place: string): unknown {
+  /**
+   * Converts a value of the state to the value that the code sees.
+   *
+   * @param place Names the value in errors, such as `this.posts`. Its parts have the same place.
+   */
+  view(value: unknown, place: unknown): unknown {
     if (typeof value !== 'object' || value === null) return value;
-    this.#views ??= new Map();
-    const known = this.#views.get(value);
-    if (known) return known;
-    const view = this.#createView(value, place);
-    this.#views.set(value, view);
-    return view;
+    const proxies = this.#proxies ?? this.#borrow();
+    const handler = this.#isCopied(value) ? undefined : (proxies.find(value) ?? proxies.add(value));
+    if (!handler) return this.#views?.get(value) ?? this.#createView(value, place);
+    return handler.callNumber === proxies.callNumber ? handler.proxy : this.#reach(handler, place);
   }
 
-  findSource(value: unknown): unknown {
+  show(value: unknown, holder: Handler): unknown {
+    return typeof value === 'object' ? this.view(value, holder.key) : value;
+  }
+
+  find(value: unknown): unknown {
     if (typeof value !== 'object' || value === null) return value;
-    return (this.#copies?.get(value) ?? findView(value))?.source ?? value;
+    return this.#copies?.get(value)?.source ?? unwrap(value);
+  }
+
+  noteRead(source: object, key: unknown): void {
+    this.#observer?.read(source, key);
+  }
+
+  noteDeepRead(sources: readonly object[]): void {
+    this.#observer?.readDeeply(sources);
+  }
+
+  openLog(action: string, holder: Handler): never {
+    return this.refuse(`${action} ${String(holder.key)}`);
   }
 
   /** The second run only copies what the first has demanded. If that is not enough, a third copies all that it reaches. */
-  demandCopy(collection: Collection): void {
+  demandOriginal(collection: Collection): void {
     this.#demanded ??= new Set();
     this.#demanded.add(collection);
     this.nextRun = this.#options === PROXIED_COLLECTIONS ? { copied: this.#demanded } : COPIED_COLLECTIONS;
   }
 
+  /** Fails the run. @param action Continues "only a command may". */
   refuse(action: string): never {
     const refusal = createRefusal(action);
     this.refusal ??= refusal;
@@ -180,10 +202,10 @@ export class ReadOnlyRun implements Viewer {
    * what this returns. Runs the getters of the result.
    */
   unwrapResult<Result>(result: Result): Result {
-    if (!this.#views) return result;
+    if (!this.#proxies) return result;
     const sources: object[] = [];
     const unwrapped = replaceViews(result, sources);
-    this.observer?.readDeeply(sources);
+    this.noteDeepRead(sources);
     return unwrapped as Result;
   }
 
@@ -192,10 +214,10 @@ export class ReadOnlyRun implements Viewer {
     if (!this.#copies) return undefined;
     for (const [copy, { place, source }] of this.#copies) {
       if (this.#isUnchanged(copy, source)) continue;
-      const tracing = new ReadOnlyRun(undefined, { ...this.#options, traced: source });
+      const tracing = new ReadOnlyRun({ where: this.#reading.where }, { ...this.#options, traced: source });
       resetScope();
       tracing.perform(read);
-      return tracing.refusal ?? tracing.#refusalOfTraced ?? createRefusal(`change ${place}`);
+      return tracing.refusal ?? tracing.#refusalOfTraced ?? createRefusal(`change ${String(place)}`);
     }
     return undefined;
   }
@@ -211,42 +233,49 @@ export class ReadOnlyRun implements Viewer {
     this.refusal ??= bug;
   }
 
-  #createView(source: object, place: string): object {
-    switch (getDataKind(source)) {
-      case 'array':
-        return new ArrayView(this, source, place).proxy;
-      case 'map':
-      case 'set':
-        return this.#options.copied.has(source) && source !== this.#options.traced
-          ? this.#copyCollection(source as Collection, place)
-          : new CollectionView(this, source as Collection, place).proxy;
-      case 'date':
-        return this.#addCopy(new Date((source as Date).getTime()), { source, place });
-      case 'binary':
-        return this.#addCopy(createMemory(getMemoryClass(source)!, getBytes(source)), { source, place });
-      case 'secret':
-        return source;
-      default:
-        return new ObjectView(this, source, place).proxy;
-    }
+  #borrow(): Proxies {
+    const { cache, instance } = this.#reading;
+    this.#proxies = cache?.lend(instance!) ?? new Proxies();
+    return this.#proxies.lendTo(this);
   }
 
-  #copyCollection(source: Collection, place: string): object {
-    const copy = source instanceof Map ? new Map() : new Set();
+  /** Whether an object is a Map or Set whose view is a copy. */
+  #isCopied(source: object): boolean {
+    if (this.#options === PROXIED_COLLECTIONS) return false;
+    const { copied, traced } = this.#options;
+    return (source instanceof Map || source instanceof Set) && copied.has(source) && source !== traced;
+  }
+
+  #createView(source: object, place: unknown): object {
+    const kind = getDataKind(source);
+    if (kind === 'secret') return source;
+    const views = (this.#views ??= new Map<object, object>());
+    const isCollection = kind === 'map' || kind === 'set';
+    const copy = isCollection ? (kind === 'map' ? new Map() : new Set()) : copyContent(source);
+    const view = copy
+      ? this.#addCopy(copy, { source, place })
+      : this.#reach(this.#proxies!.create(source), place);
     // First, because a collection may contain itself.
-    this.#views!.set(source, copy);
-    for (const [key, value] of source.entries()) insert(copy, this.view(key, place), this.view(value, place));
-    return this.#addCopy(copy, { source, place });
+    views.set(source, view);
+    if (isCollection)
+      for (const [key, value] of (source as Collection).entries())
+        insert(copy as Collection, this.view(key, place), this.view(value, place));
+    return view;
+  }
+
+  #reach(handler: Handler, place: unknown): object {
+    handler.reach(this.#proxies!.callNumber, undefined, place, undefined);
+    return handler.proxy;
   }
 
   #addCopy(copy: object, origin: ViewSource): object {
     const { place, source } = origin;
-    this.observer?.read(source, ALL_KEYS);
+    this.noteRead(source, ALL_KEYS);
     this.#copies ??= new Map();
     this.#copies.set(copy, origin);
     if (source !== this.#options.traced) return copy;
-    this.#refusalOfTraced = createRefusal(`change ${place}`);
-    return new TracedCopy(this, copy, place).proxy;
+    this.#refusalOfTraced = createRefusal(`change ${String(place)}`);
+    return this.#reach(new TracedCopy(this.#proxies!, copy), place);
   }
 
   #isUnchanged(copy: object, source: object): boolean {
@@ -255,8 +284,7 @@ export class ReadOnlyRun implements Viewer {
       const before = [...source.entries()].flat();
       const after = [...(copy as Collection).entries()].flat();
       return (
-        before.length === after.length &&
-        after.every((part, at) => Object.is(this.findSource(part), before[at]))
+        before.length === after.length && after.every((part, at) => Object.is(this.find(part), before[at]))
       );
     }
     // The code may have detached the memory of the copy, which then has no bytes to read.
@@ -265,9 +293,16 @@ export class ReadOnlyRun implements Viewer {
   }
 }
 
-/** For megabytes, the native comparison is many times as fast. Browsers lack it. */
-function haveEqualBytes(one: Uint8Array, other: Uint8Array): boolean {
-  return typeof Buffer === 'function' ? Buffer.compare(one, other) === 0 : areEqualBytes(one, other);
+/** The methods that change a date or binary data. */
+const CHANGES_CONTENT = /^(?:set.*|transfer.*|copyWithin|fill|reverse|sort)$/;
+
+/** Finds the line that changes the copy of a date or of binary data. Native code may reject this proxy. */
+class TracedCopy extends Handler {
+  get(copy: object, key: string | symbol): unknown {
+    const value: unknown = Reflect.get(copy, key);
+    if (typeof value !== 'function' || key === 'constructor') return value;
+    return CHANGES_CONTENT.test(String(key)) ? () => this.openLog() : value.bind(copy);
+  }
 }
 
 /** A `TypeError`, so that the node reports a bug. It names no key, because the caller may not be allowed to read it. */

@@ -1,7 +1,7 @@
 /** Takes the views out of a result, such as the new array in `return this.posts.slice(-20)`. */
 import { getDataKind, MAX_VALUE_DEPTH, MAX_VALUE_ITEMS } from '../../../base/index.js';
 import type { Properties } from '../object-graph.js';
-import { findView } from './views.js';
+import { findHandler } from '../proxies/handler.js';
 
 /**
  * Returns a value that encodes like `result`, with objects of the state in place of their proxies. The user's code may
@@ -15,10 +15,11 @@ export function replaceViews(result: unknown, sources: object[]): unknown {
   function replace(value: unknown, depth: number): unknown {
     itemCount += 1;
     if (typeof value !== 'object' || value === null) return value;
-    const source = findView(value)?.source;
-    if (source) {
-      sources.push(source);
-      return source;
+    const handler = findHandler(value);
+    // The proxy of a command may hide changes that wait for the commit.
+    if (handler && !handler.call.log) {
+      sources.push(handler.source);
+      return handler.source;
     }
     // The encoder refuses such a value, for example one with a cycle.
     const isTooLarge = depth > MAX_VALUE_DEPTH || itemCount > MAX_VALUE_ITEMS;

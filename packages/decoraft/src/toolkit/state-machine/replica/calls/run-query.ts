@@ -172,7 +172,7 @@ export class QueryRunner {
     const { calls, dispatcher, live } = this.#options;
     if (!live.isWatching) return calls.runLocal(rule, check);
     const parts = dispatcher.findObserver('rule', rule.machine, name);
-    this.#resolve({ kind: 'check', id: `admit ${id()}` }, rule, check, { parts });
+    this.#resolve({ kind: 'check', scope: 'admission', id: id() }, rule, check, { parts });
   }
 
   /**
@@ -230,8 +230,8 @@ export class QueryRunner {
         list
           ? toKeptOutcome(codec.encode(list()))
           : this.#runWatched({ bound, key, readArguments: () => bound.read(args), principal });
-      const id = `root ${getAudience(principal)} ${machine.id} ${operation.id} ${bytesToKey(args)}`;
-      const part: Part = { kind: 'root', id };
+      const scope = `root ${getAudience(principal)} ${machine.id} ${operation.id}`;
+      const part: Part = { kind: 'root', scope, id: bytesToKey(args) };
       return this.#resolve(part, describeCommand(bound, key, args, { principal }), run, {
         whole: bound.liveObserver,
       }) as Outcome;
@@ -244,7 +244,7 @@ export class QueryRunner {
     const { method, principal } = call;
     const createRunner = (nested: NestedCalls): PartRunner => ({
       runPart(each) {
-        if (each.id === part.id) return run();
+        if (each.scope === part.scope && each.id === part.id) return run();
         return measure(observers.parts, () =>
           nested.runQuery(method, () => nested.runPart(each as NestedPart)),
         );
@@ -298,7 +298,8 @@ export class QueryRunner {
         throw detachError(codec, thrown);
       }
     };
-    const read = (): Uint8Array => readInstance(machine, bound.where, live.observe(machine), call);
+    const read = (): Uint8Array =>
+      readInstance(machine, bound.where, live.observe(machine), call, nesting.proxies);
     try {
       return nested.runQuery(bound.where, read);
     } catch (thrown) {

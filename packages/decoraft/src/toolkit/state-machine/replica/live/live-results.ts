@@ -146,7 +146,7 @@ export class LiveResults {
    * once more without remembered parts, and so has exactly the result of that query.
    */
   resolve(given: LiveRoot): unknown {
-    const root = { ...given, part: this.#table.findPart(given.part.id) ?? given.part };
+    const root = { ...given, part: this.#table.findPart(given.part) ?? given.part };
     this.#update!.viewer.where = root.where;
     const viewpoint = new Viewpoint(this.#table, root.principal, this.#timeMs);
     const shared = viewpoint.findResolved(root.part) ?? this.#run(root, viewpoint, true);

@@ -11,7 +11,7 @@
  * A time limit may end the user's code at any statement, also within this file. So a run never changes the graph. It
  * only creates memos, which enter the graph after the outermost call has returned.
  */
-import { areEqualBytes, rethrowFault } from '../../../base/index.js';
+import { areEqualBytes, PairMap, rethrowFault } from '../../../base/index.js';
 import type { MachineId } from '../../../protocol/index.js';
 import type { ValueCodec } from '../../api/machine.js';
 import type { Sources } from '../../realm/sources.js';
@@ -65,8 +65,8 @@ export class LiveRun {
   readonly #options: LiveRunOptions;
   /** The latest memo of each part that this run has reached. Its checks have admitted the caller. */
   readonly #reached = new Map<Part, Memo>();
-  /** The parts that the table lacks, by ID. */
-  readonly #newParts = new Map<string, Part>();
+  /** The parts that the table lacks, by scope and ID. */
+  readonly #newParts = new PairMap<string, string, Part>();
   /** The part that is running. */
   #recording: Recording | undefined;
   /** The memory of the values of new memos. */
@@ -114,8 +114,8 @@ export class LiveRun {
   /** Returns or throws the result of a part, as a step of the running one. The caller must not change the value. */
   use(part: Part, runner: PartRunner): unknown {
     if (part.id.length > MAX_ID_LENGTH || this.#reached.size >= MAX_PARTS) this.hasReachedLimit = true;
-    const known = this.#options.table.findPart(part.id) ?? this.#newParts.get(part.id);
-    if (!known) this.#newParts.set(part.id, part);
+    const known = this.#options.table.findPart(part) ?? this.#newParts.get(part.scope, part.id);
+    if (!known) this.#newParts.set(part.scope, part.id, part);
     const ending = this.#reach(known ?? part, runner);
     this.#recording!.steps.add(isAdmission(ending) ? ending.memo.part : ending.memo);
     if (ending.kind === 'threw') throw ending.thrown;

@@ -2,6 +2,7 @@
  * The graph of remembered results. A memo exists for as long as a viewer depends on it, directly or through other
  * memos. The budget of the caches may take its value earlier. The memo then only passes changes on to its viewers.
  */
+import { PairMap } from '../../../base/index.js';
 import type { MachineId } from '../../../protocol/index.js';
 import { type CacheBudget, CacheItem } from '../../../rows/index.js';
 import { type Input, MachineInputs } from './inputs.js';
@@ -10,7 +11,8 @@ import { listItems, type SmallSet, withItem, withoutItem } from './small-set.js'
 
 /** A piece of work whose result can be remembered. */
 export interface Part {
-  /** Parts with the same ID have the same result for one state and one caller. */
+  /** Parts with the same scope and ID have the same result for one state and one caller. Many parts share a scope. */
+  readonly scope: string;
   readonly id: string;
   /** The result of a `check` of access is `undefined` if it admits the caller, and otherwise describes the refusal. */
   readonly kind: 'root' | 'nested' | 'check';
@@ -157,8 +159,8 @@ export class Memo extends CacheItem implements Dependent {
 export class MemoTable {
   readonly cache: CacheBudget;
   readonly inputs = new Map<MachineId, MachineInputs>();
-  /** One object for each ID, because objects are much faster as keys than long texts. */
-  readonly #parts = new Map<string, { readonly part: Part; memoCount: number }>();
+  /** One object for each scope and ID, because objects are much faster as keys than long texts. */
+  readonly #parts = new PairMap<string, string, { readonly part: Part; memoCount: number }>();
   /** The memos that have a value, by caller. */
   readonly #memos = new Map<string, Map<Part, Memo>>();
 
@@ -166,20 +168,20 @@ export class MemoTable {
     this.cache = cache;
   }
 
-  findPart(id: string): Part | undefined {
-    return this.#parts.get(id)?.part;
+  findPart({ id, scope }: Part): Part | undefined {
+    return this.#parts.get(scope, id)?.part;
   }
 
   retainPart(part: Part): void {
-    const known = this.#parts.get(part.id);
+    const known = this.#parts.get(part.scope, part.id);
     if (known) known.memoCount += 1;
-    else this.#parts.set(part.id, { part, memoCount: 1 });
+    else this.#parts.set(part.scope, part.id, { part, memoCount: 1 });
   }
 
-  releasePart({ id }: Part): void {
-    const known = this.#parts.get(id)!;
+  releasePart({ id, scope }: Part): void {
+    const known = this.#parts.get(scope, id)!;
     known.memoCount -= 1;
-    if (known.memoCount === 0) this.#parts.delete(id);
+    if (known.memoCount === 0) this.#parts.delete(scope, id);
   }
 
   findMemos(caller: string): ReadonlyMap<Part, Memo> | undefined {

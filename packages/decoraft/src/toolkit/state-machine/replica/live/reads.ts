@@ -9,9 +9,15 @@
  * The objects of an entity change with each sleep. So its reads and writes are pairs of its key and the name of a
  * field. Two fields may share an object, so a change within any object counts for all fields that hold objects.
  */
-import { areEqualBytes, getBytes, type RowRange } from '../../../base/index.js';
-import { ALL_KEYS, getParts, isReference, type WriteObserver } from '../../fields/object-graph.js';
-import type { ReadObserver } from '../../fields/read-only/views.js';
+import { getBytes, type RowRange } from '../../../base/index.js';
+import {
+  ALL_KEYS,
+  getParts,
+  haveEqualBytes,
+  isReference,
+  type WriteObserver,
+} from '../../fields/object-graph.js';
+import type { ReadObserver } from '../../fields/read-only/read-only-run.js';
 
 /** A query with more reads depends on its whole machine. Limits the memory of one query. */
 const MAX_READS = 10_000;
@@ -152,7 +158,7 @@ export class WriteSet implements WriteObserver {
   /** Returns the written objects and keys. Call it after the command. */
   finish(): readonly (readonly [object, unknown])[] {
     for (const [value, before] of this.#exposed)
-      if (!areEqualBytes(before, getContent(value))) this.write(getContentOwner(value), ALL_KEYS);
+      if (!haveEqualBytes(before, getContent(value))) this.write(getContentOwner(value), ALL_KEYS);
     return this.#writes;
   }
 }

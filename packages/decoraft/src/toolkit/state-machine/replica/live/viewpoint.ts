@@ -55,7 +55,7 @@ export class Viewpoint {
 }
 
 /**
- * Must be in the ID of each part. A memo lists no check that every user passes, and a visitor would fail such a check.
+ * Must be in the scope of each part. A memo lists no check that every user passes, and a visitor would fail such a check.
  * So visitors share results among themselves, but never with users.
  */
 export const getAudience = (caller: Principal | undefined): string =>

@@ -1,5 +1,6 @@
 import type { LoggedPrincipal } from '../../../base/index.js';
 import type { MachineId } from '../../../protocol/index.js';
+import type { ProxyCache } from '../../fields/proxies/proxy-cache.js';
 import type { GroupRows } from '../../../rows/index.js';
 import type { ValueCodec } from '../../api/machine.js';
 import type { LiveResults } from '../live/live-results.js';
@@ -19,6 +20,7 @@ export interface ReplicaContext extends SemanticsSource {
   readonly codec: ValueCodec;
   readonly limits: AgreedLimits;
   readonly machines: MachineRegistry;
+  readonly proxies: ProxyCache;
   readonly rows: GroupRows;
   readonly cursorKey: CursorKey;
   readonly calls: UserCalls;

@@ -1,12 +1,15 @@
 import type { CacheBudget } from '../../../rows/index.js';
+import type { ProxyCache } from '../../fields/proxies/proxy-cache.js';
 import type { Entity } from './entity.js';
 
 /** The entities of one class that are in the heap. The budget of the node decides which of them leave. */
 export class EntityCache {
   readonly #budget: CacheBudget;
+  readonly #proxies: ProxyCache;
   readonly #entities = new Map<string, Entity>();
 
-  constructor(budget: CacheBudget) {
+  constructor(budget: CacheBudget, proxies: ProxyCache) {
+    this.#proxies = proxies;
     this.#budget = budget;
   }
 
@@ -32,6 +35,7 @@ export class EntityCache {
 
   delete(entity: Entity): void {
     this.#entities.delete(entity.key);
+    if (entity.machine) this.#proxies.drop(entity.machine.instance);
     this.#budget.resize(entity, 0);
     this.#budget.delete(entity);
   }

@@ -94,7 +94,7 @@ export class EntityStore {
     this.#ownership = core.features.ownership;
     this.#versions = machine;
     this.#rows = new EntityRows(core.rows.forMachine(machine.id));
-    this.#cache = new EntityCache(core.rows.cache);
+    this.#cache = new EntityCache(core.rows.cache, core.proxies);
   }
 
   get machine(): RegisteredMachine {

@@ -3,26 +3,33 @@ import {
   checkIndexRange,
   createNotReadyError,
   findIndexPartition,
+  type IndexPage,
   type IndexRange,
   type OperationTable,
   type PartItem,
   type PartPage,
+  toListedItem,
 } from '../../../protocol/index.js';
 import { decodeKey, decodeText, type MachineRow, type RowDecoder } from '../../../rows/index.js';
+import { copyAgain } from '../../fields/copy-value.js';
+import { weighState } from '../../fields/memory.js';
 import { ENTRY } from '../keys.js';
 import { ListCursors } from '../../replica/common/cursors.js';
 import { PageScan, type PageSource, type Predicate } from '../pages/page-scan.js';
 import type { Draft } from '../row-changes.js';
 import { ID_LENGTH, type Index, IndexRows } from './index-rows.js';
 
-/** The memory of a decoded item, without its texts and bytes. */
+type ListedItem = IndexPage['items'][number];
+
+/** The memory of a decoded item, without its texts, its bytes and its value. */
 const ITEM_BYTES = 480;
 
-/** All pages share an item. The user's code only receives the copy that `toListedItem` makes. */
-const ITEMS: RowDecoder<PartItem> = {
-  decode: ({ key, value }) => toItem(key, value.slice()),
-  weigh: ([position, , , value]) => ITEM_BYTES + 2 * position.length + value.length,
-};
+/** All pages share a cached entry. The user's code only receives copies. */
+interface Entry {
+  readonly item: PartItem;
+  /** The decoded value, if the entry is cached. */
+  readonly value?: unknown;
+}
 
 /** Reads an index over entities. All methods throw `InvalidArgument` for an invalid range. */
 export class OpenIndex {
@@ -30,16 +37,29 @@ export class OpenIndex {
   readonly #index: Index;
   readonly #table: Pick<OperationTable, 'code'>;
   readonly #cursors: ListCursors;
+  readonly #decoder: RowDecoder<Entry>;
 
   constructor(draft: Draft, index: Index, table: Pick<OperationTable, 'code'>) {
     this.#draft = draft;
     this.#index = index;
     this.#table = table;
     this.#cursors = new ListCursors(draft.store.core.cursorKey, [draft.store.id, index.id]);
+    this.#decoder = {
+      decode: ({ key, value }) => {
+        const copy = value.slice();
+        return { item: toItem(key, copy), value: draft.store.core.codec.decode(copy) };
+      },
+      weigh: ({ item: [position, , , bytes], value }) =>
+        ITEM_BYTES + 2 * position.length + bytes.length + weighState(value),
+    };
   }
 
   readPage(range: IndexRange): PartPage {
-    return this.select(range)();
+    const { ownership } = this.#draft.store.core.features;
+    const { count, scan } = this.#prepare(range);
+    const { end, items } = scan.read();
+    const children = this.#isOfOnePartition(range) ? [] : ownership.children;
+    return { id: this.#index.id, items: items.map(({ item }) => item), end, children, ...count };
   }
 
   /** Like {@link readPage}, for a client, which merges the page with those of the other parts of a split. */
@@ -50,15 +70,36 @@ export class OpenIndex {
     return { ...page, cursors: page.items.map(([position]) => this.#cursors.seal(position)) };
   }
 
-  /** Checks a range, and returns the function that reads its page. That function throws what `where` throws. */
-  select(range: IndexRange): (where?: Predicate<PartItem>) => PartPage {
+  /** Checks a range of `ref`, and returns the function that reads its page. That function throws what `where` throws. */
+  select(range: IndexRange): (where?: Predicate<ListedItem>) => IndexPage {
+    const { count, scan } = this.#prepare(range);
+    return (where) => {
+      const { end, items } = scan.read(where && ((entry) => where(this.#toListedItem(entry))));
+      return {
+        items: items.map((entry) => this.#toListedItem(entry)),
+        ...(end && { next: end.cursor }),
+        ...count,
+      };
+    };
+  }
+
+  #toListedItem(entry: Entry): ListedItem {
+    const { codec } = this.#draft.store.core;
+    return toListedItem(entry.item, (bytes) =>
+      'value' in entry ? copyAgain(codec, entry.value) : codec.decode(bytes),
+    );
+  }
+
+  #prepare(range: IndexRange): {
+    readonly scan: PageScan<Entry>;
+    readonly count: { count: number } | undefined;
+  } {
     const { ownership } = this.#draft.store.core.features;
     const { id, place } = this.#index;
-    const isOfOnePartition = this.#isOfOnePartition(range);
-    if (range.count && !isOfOnePartition && ownership.isPurging)
+    if (range.count && !this.#isOfOnePartition(range) && ownership.isPurging)
       throw createNotReadyError(`the counts of ${place} still include the entities that a split has moved`);
     checkIndexRange(range, place);
-    const source: PageSource<PartItem> = {
+    const source: PageSource<Entry> = {
       base: ENTRY + id,
       kind: 'index',
       place,
@@ -67,14 +108,10 @@ export class OpenIndex {
       isEmpty: !ownership.holdsAnyKey,
       read: (row) => this.#readItem(row),
     };
-    const scan = new PageScan(source, range);
-    const count = range.count ? this.count(range) : undefined;
-    return (where) => ({
-      id,
-      ...scan.read(where),
-      children: isOfOnePartition ? [] : ownership.children,
-      ...(count !== undefined && { count }),
-    });
+    return {
+      scan: new PageScan(source, range),
+      count: range.count ? { count: this.count(range) } : undefined,
+    };
   }
 
   count({ intersect, max, min, prefix = [], startsWith }: IndexRange): number {
@@ -91,10 +128,10 @@ export class OpenIndex {
   /** Entities that a split has moved stay stored until they are purged. */
   #readItem(row: MachineRow) {
     const { core, id } = this.#draft.store;
-    const item = row.findDecoded?.(ITEMS) ?? toItem(row.key, row.value);
-    const [position, entity, , value] = item;
+    const entry = row.findDecoded?.(this.#decoder) ?? { item: toItem(row.key, row.value) };
+    const [position, entity, , value] = entry.item;
     const isHeld = core.features.ownership.holds(id, entity);
-    return { item: isHeld ? item : undefined, bytes: position.length + value.length };
+    return { item: isHeld ? entry : undefined, bytes: position.length + value.length };
   }
 }
 

@@ -8,6 +8,7 @@ import { toTablePrefix } from '../keys.js';
 import type { MachineStore } from '../machine-store.js';
 import { type DirectoryChange, type Draft, RowChanges } from '../row-changes.js';
 import { buildNextRows, buildWrittenRows, type RewriteOptions, rewriteRows } from './rewrite.js';
+import { COPYING_READER } from './row-content.js';
 import { OpenTable } from './table-methods.js';
 import { TableRows } from './table-rows.js';
 import { getStagedTables, getTableIndexes } from './table-indexes.js';
@@ -23,6 +24,7 @@ export class InstanceTables implements OpenTables {
   readonly machine: RegisteredMachine;
   readonly changes: RowChanges;
   readonly isWritable: boolean;
+  reader = COPYING_READER;
   /** The tables that the call has used, in the order of `machine.tables`. */
   readonly #tables: OpenTable[] = [];
   #change: DirectoryChange | undefined;

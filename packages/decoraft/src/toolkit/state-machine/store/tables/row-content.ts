@@ -1,9 +1,15 @@
-/** Encodes a table's row, and reads it from its bytes or from the cache. Each read returns new objects. */
+/**
+ * Encodes a table's row, and reads it from its bytes or from the cache.
+ *
+ * No result may show what is cached, so `get(1) === get(1)` must be false, as it is for a row on the disk. But a call cannot
+ * compare its rows with those of other calls. So a query outside of the log receives the cached value itself, the first
+ * time that it reads a row. All other reads return copies.
+ */
 import { ByteReader, ByteWriter, copyKey, type OrderedKey } from '../../../base/index.js';
 import { decodeKey, type MachineRow, type RowDecoder } from '../../../rows/index.js';
 import { decodeState } from '../../fields/decoder.js';
 import { weighState } from '../../fields/memory.js';
-import { copyTemplate, createTemplate, NO_TEMPLATE } from '../../fields/template.js';
+import { copyTree, getTreeKind, type TreeKind } from '../../fields/frozen-trees.js';
 import { type Entries, readEntries, writeEntries } from '../../replica/common/stored-entries.js';
 import { findKeyStart } from '../keys.js';
 
@@ -31,13 +37,23 @@ export function decodeStoredRow(bytes: Uint8Array): StoredRow {
   return { version: reader.u32(), value: reader.bytes(), weight: reader.u32(), entries: readEntries(reader) };
 }
 
+/** Numbers the calls that may share values, in the order in which they begin. */
+export type Reader = number;
+
+/** Stands for code within a log entry. */
+export const COPYING_READER: Reader = 0;
+
+let newestReader = COPYING_READER;
+
+export const createReader = (): Reader => ++newestReader;
+
 export interface RowContent {
   /** See `StoredRow.version`. */
   readonly version: number;
   /** The size of the encoded value. */
   readonly valueBytes: number;
   readKey(): OrderedKey;
-  readValue(): unknown;
+  readValue(reader: Reader): unknown;
 }
 
 class EncodedContent implements RowContent {
@@ -70,30 +86,37 @@ class DecodedContent implements RowContent {
   readonly version: number;
   readonly valueBytes: number;
   readonly key: OrderedKey;
-  readonly template: unknown;
+  readonly kind: TreeKind;
+  readonly value: unknown;
+  /** No call that has begun after this one has received {@link value}. */
+  #lastReader = COPYING_READER;
 
   constructor(encoded: EncodedContent) {
+    const value = encoded.readValue();
     this.version = encoded.version;
     this.valueBytes = encoded.valueBytes;
     this.key = encoded.readKey();
-    this.template = createTemplate(encoded.readValue());
+    this.kind = getTreeKind(value);
+    this.value = this.kind === 'other' ? undefined : value;
   }
 
   readKey(): OrderedKey {
     return copyKey(this.key);
   }
 
-  readValue(): unknown {
-    return copyTemplate(this.template);
+  readValue(reader: Reader): unknown {
+    if (reader <= this.#lastReader || this.kind !== 'constant') return copyTree(this.value);
+    this.#lastReader = newestReader;
+    return this.value;
   }
 }
 
 const DECODER: RowDecoder<DecodedContent> = {
   decode: (row) => new DecodedContent(new EncodedContent(row)),
-  weigh: ({ key, template }) => weighState([key, template]),
+  weigh: ({ key, value }) => weighState([key, value]),
 };
 
 export function readContent(row: MachineRow): RowContent {
   const decoded = row.findDecoded?.(DECODER);
-  return decoded && decoded.template !== NO_TEMPLATE ? decoded : new EncodedContent(row);
+  return decoded && decoded.kind !== 'other' ? decoded : new EncodedContent(row);
 }

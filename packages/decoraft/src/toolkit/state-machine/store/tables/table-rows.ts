@@ -89,8 +89,8 @@ export class TableRows {
    * @throws DecoraftError `Internal` if the user's migration fails.
    */
   readValue(content: RowContent): unknown {
-    const { machine, store } = this.tables;
-    let value = content.readValue();
+    const { machine, reader, store } = this.tables;
+    let value = content.readValue(reader);
     if (content.version >= machine.version) return value;
     const version = Math.max(content.version, this.head!.version);
     const key = content.readKey();

@@ -36,6 +36,7 @@ import { listInitialDuplicates } from '../indexes/initial-rows.js';
 import { MachineStore, type RowListeners } from '../machine-store.js';
 import type { RowChanges } from '../row-changes.js';
 import { getConstruction, getOldestVersion, readSummary, type Summary, writeSummary } from '../summary.js';
+import { createReader } from './row-content.js';
 import { InstanceTables } from './instance-tables.js';
 import { reportFailedRow } from './rewrite.js';
 import { listCheckedIndexes } from './table-indexes.js';
@@ -100,6 +101,13 @@ export class TableStores {
   open(machine: RegisteredMachine, changes?: RowChanges): InstanceTables | undefined {
     if (machine.tables.length === 0) return undefined;
     return new InstanceTables(this.getStore(machine.id), machine, changes);
+  }
+
+  /** Like {@link open}, for a query or a rule outside of the log. It may share rows with other such calls. */
+  openUnlogged(machine: RegisteredMachine): InstanceTables | undefined {
+    const tables = this.open(machine);
+    if (tables) tables.reader = createReader();
+    return tables;
   }
 
   /** @throws DecoraftError `AlreadyExists` if `migrate()` has given duplicates to a table of a staged single machine. */

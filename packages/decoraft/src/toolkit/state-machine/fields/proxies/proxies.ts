@@ -1,0 +1,118 @@
+/**
+ * # The proxies of the state
+ *
+ * The code of a machine never receives an object, array, Map or Set of its state. It receives a proxy, one for each
+ * object, so `===` works. Each trap asks the running {@link Call} what to do:
+ *
+ * | call          | a read                           | a write           |
+ * | ------------- | -------------------------------- | ----------------- |
+ * | `UndoLog`     | is hashed                        | is recorded       |
+ * | `ReadOnlyRun` | is reported to its live query    | fails the call    |
+ *
+ * Creating a proxy costs several times as much as using it. So a call that has reached many objects leaves its proxies
+ * to the next call of that instance: see `proxy-cache.ts`. No result can depend on that, because a proxy only knows its
+ * object. The first time that a call reaches it, the call overwrites all else.
+ *
+ * The proxies serve one call at a time. A query within a command has its own, which wrap those of the command.
+ */
+import { getDataKind } from '../../../base/index.js';
+import { type Collection, copyContent } from '../object-graph.js';
+import { ArrayHandler } from './arrays.js';
+import { CollectionHandler } from './collections.js';
+import { type Call, type Handler, type Lender, unwrap } from './handler.js';
+import { ObjectHandler } from './objects.js';
+
+export class Proxies implements Lender {
+  /** Counts the calls. A handler with another number has not been reached by the running call. */
+  callNumber = 0;
+  /** The bytes that commands have stored while these proxies existed. */
+  storedBytes = 0;
+  #call: Call | undefined;
+  #lateUse: LateUse | undefined;
+  /** By their sources. */
+  readonly #handlers = new Map<object, Handler>();
+
+  get size(): number {
+    return this.#handlers.size;
+  }
+
+  /** Also stays true if a time limit has ended the call. */
+  get isLent(): boolean {
+    return this.#call !== undefined;
+  }
+
+  isLentTo(call: Call): boolean {
+    return this.#call === call;
+  }
+
+  lendTo(call: Call): this {
+    this.callNumber += 1;
+    this.#call = call;
+    return this;
+  }
+
+  endCall(): void {
+    this.#call = undefined;
+    this.#lateUse = undefined;
+  }
+
+  findCall(callNumber: number): Call {
+    return (callNumber === this.callNumber && this.#call) || (this.#lateUse ??= new LateUse());
+  }
+
+  find(source: object): Handler | undefined {
+    return this.#handlers.get(source);
+  }
+
+  /**
+   * Creates a proxy that later calls can use too. Returns `undefined` for a date, binary data or a secret, and for a
+   * frozen or sealed object: its stand-in would keep the dates and the binary data of one call.
+   */
+  add(source: object): Handler | undefined {
+    const kind = getDataKind(source);
+    const isCollection = kind === 'map' || kind === 'set';
+    if (!isCollection && !((kind === 'object' || kind === 'array') && Object.isExtensible(source)))
+      return undefined;
+    const handler = isCollection ? new CollectionHandler(this, source as Collection) : this.create(source);
+    this.#handlers.set(source, handler);
+    return handler;
+  }
+
+  /** Creates the proxy of an object or array, which only its caller remembers. */
+  create(source: object): Handler {
+    return Array.isArray(source) ? new ArrayHandler(this, source) : new ObjectHandler(this, source);
+  }
+}
+
+/** Serves the proxies that outlive their call, for example in an error, or in a library that stays loaded. */
+class LateUse implements Call {
+  readonly log = undefined;
+  readonly #proxies = new Proxies().lendTo(this);
+
+  show(value: unknown): unknown {
+    if (typeof value !== 'object' || value === null) return value;
+    const proxies = this.#proxies;
+    const handler = proxies.find(value) ?? proxies.add(value);
+    const copy = handler ? undefined : copyContent(value);
+    if (copy) return copy;
+    const shown = handler ?? proxies.create(value);
+    shown.callNumber = proxies.callNumber;
+    return shown.proxy;
+  }
+
+  find(value: unknown): unknown {
+    return unwrap(value);
+  }
+
+  noteRead(): void {}
+
+  noteDeepRead(): void {}
+
+  demandOriginal(): void {}
+
+  openLog(): never {
+    throw new TypeError(
+      'this object of the state was kept from an earlier call; read it from its field again',
+    );
+  }
+}
