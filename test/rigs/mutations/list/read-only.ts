@@ -67,7 +67,7 @@ export const READ_ONLY: readonly Mutation[] = [
     name: 'kept proxies: a call sees the deletions of a failed command',
     test: KEPT,
     file: `${PROXIES}/handler.ts`,
-    find: 'this.pending = undefined;',
+    find: 'log.onRollback(() => (this.pending = undefined));',
     replace: '',
   },
   {

@@ -1,6 +1,7 @@
 import { CacheBudget } from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
 import { machineId } from 'decoraft/internal/protocol';
+import assert from 'node:assert';
 import { describe, expect, it } from 'vitest';
 import { define, Scripted, TableLog } from '../tables/table-log.js';
 
@@ -12,9 +13,15 @@ interface Job {
 class Jobs extends Scripted {
   jobs: Job[] = [];
   byId = new Map<number, Job>();
+  ids = new Set<number>();
   bytes = new Uint8Array(20_000);
 }
 define(Jobs);
+
+class Crowd extends Jobs {
+  override jobs = Array.from({ length: 100 }, () => ({ id: 1 }));
+}
+define(Crowd);
 
 const scan = ({ jobs }: Jobs): number => jobs.reduce((sum, { id }) => sum + id, 0);
 
@@ -68,6 +75,14 @@ describe('the proxies of an instance', () => {
     expect(cache.bytes).toBe(0);
   });
 
+  it('are not kept for an entity that does not exist', () => {
+    const cache = new CacheBudget();
+    const log = new TableLog<Crowd>(() => entities(Crowd), { cache });
+    expect(log.read(scan)).toBe(100);
+    expect(() => log.run((self) => assert(scan(self) === 0))).toThrow('CommandRejected');
+    expect(cache.bytes).toBe(0);
+  });
+
   it('forget the deletions of a command that has failed', () => {
     const { leak, log } = start();
     leak('run');
@@ -117,4 +132,16 @@ it('the digest shows which byte a command has changed, and to what', () => {
     return log.replica.digest.value;
   });
   expect(new Set(digests).size).toBe(changes.length);
+});
+
+it('a clone takes no memory from the state', () => {
+  const { log } = start({ count: 1 });
+  log.run(({ bytes }) => void structuredClone(bytes, { transfer: [bytes.buffer] }));
+  expect(log.read(({ bytes }) => bytes.length)).toBe(20_000);
+});
+
+it('a Set stores -0 as 0, also after a deletion', () => {
+  const { log } = start({ count: 1 });
+  log.run((self) => void (self.ids = new Set([1])));
+  expect(log.run(({ ids }) => (ids.delete(1), [...ids.add(-0)]))).toEqual([0]);
 });

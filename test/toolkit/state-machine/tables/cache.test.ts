@@ -96,7 +96,11 @@ describe('the rows that commands write', () => {
     const log = new TableLog(() => new Words(), { cache });
     const engine = [vi.spyOn(RowStore.prototype, 'read'), vi.spyOn(RowStore.prototype, 'list')];
     onTestFinished(() => engine.forEach((spy) => spy.mockRestore()));
-    for (let left = count; left > 0; left -= 100) log.run((self) => self.add(100));
+    // In a mixed order, so that each insertion looks for an old row.
+    for (let first = 0; first < count; first += 100)
+      log.run(({ words }) => {
+        for (let at = first; at < first + 100; at++) words.set((at * 7) % count, 'word');
+      });
     return (query: (self: Words) => unknown) => {
       for (const spy of engine) spy.mockClear();
       return { value: log.read(query), reads: engine.flatMap((spy) => spy.mock.calls).length };

@@ -12,8 +12,10 @@ export function findRow(store: RowStore, key: RowKey): CachedRow | undefined {
   const { cache } = store;
   const page = cache.find(key);
   if (page) {
-    page.noteRead();
-    return page.get(key);
+    const cached = page.get(key);
+    // Each insertion first looks for the old row.
+    if (cached || !page.isSpare) page.noteRead();
+    return cached;
   }
   const value = store.read(key);
   const row = value && new CachedRow(key, value);

@@ -58,8 +58,15 @@ export type YieldToEventLoop = () => Promise<void>;
 export interface NamedMachine extends BugSource {
   readonly instance: StateMachine;
   readonly pending: PendingFields;
+  /** Set for an entity. */
+  readonly footprint?: MachineFootprint | undefined;
+}
+
+interface MachineFootprint {
+  /** False for an entity that only lives as long as its call, such as one that does not exist. */
+  readonly isCached: boolean;
   /** Receives the most that a command may have added to the memory of the fields; Infinity if unknown. */
-  readonly footprint?: { grow(bytes: number): void } | undefined;
+  grow(bytes: number): void;
 }
 
 /**

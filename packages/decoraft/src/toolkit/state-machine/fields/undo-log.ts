@@ -41,7 +41,6 @@ import { digestWrites, getField, hashValue, REMOVED, type Write } from './value-
 export const ABORTED = new Error('the undo log cannot record this command, which will run again');
 /** The errors of native functions that received a proxy. */
 const PROXY_REJECTED = /on proxy:|incompatible receiver|could not be cloned|private (?:member|field)/;
-const NO_PROXY = {};
 
 export class UndoLog implements Recorder, Owner {
   readonly log = this;
@@ -216,7 +215,8 @@ export class UndoLog implements Recorder, Owner {
   /** Returns the handler of an object that the command has reached. */
   #findPath(object: object): Handler | undefined {
     const proxies = this.#proxies;
-    const handler = proxies?.find(object) ?? findHandler(this.#others?.get(object) ?? NO_PROXY);
+    const other = this.#others?.get(object);
+    const handler = other ? findHandler(other) : proxies?.find(object);
     return handler && handler.lender === proxies && handler.callNumber === proxies.callNumber
       ? handler
       : undefined;
@@ -256,7 +256,7 @@ export class UndoLog implements Recorder, Owner {
   }
 
   #borrow(): Proxies {
-    this.#proxies = this.#cache?.lend(this.#fields) ?? new Proxies();
+    this.#proxies = this.#cache?.lend(this.#machine) ?? new Proxies();
     return this.#proxies.lendTo(this);
   }
 
@@ -347,7 +347,7 @@ export class UndoLog implements Recorder, Owner {
     if (!proxies?.isLentTo(this)) return;
     proxies.storedBytes += this.#intake.bytes;
     proxies.endCall();
-    this.#cache?.takeBack(this.#fields, proxies);
+    this.#cache?.takeBack(this.#machine, proxies);
   }
 
   #noteFieldWrites(names: readonly string[]): void {

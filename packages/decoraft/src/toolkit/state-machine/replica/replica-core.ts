@@ -531,6 +531,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
     const machines = decodeMachines(this.machines, snapshot);
     const installSections = decodeSections(this.sections, snapshot, chunksBySection);
     this.live.invalidateAll();
+    this.proxies.clear();
     rows.install();
     machines.install();
     for (const install of installSections) install();

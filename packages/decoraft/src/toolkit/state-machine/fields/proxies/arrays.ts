@@ -58,7 +58,9 @@ export class ArrayHandler extends ObjectHandler<unknown[]> {
 
   /** Returns a plain array with the elements that the code sees. */
   showAll(): unknown[] {
-    return this.readAll().map((item, at) => this.show(item, at));
+    return callNative('map', this.readAll(), [
+      (item: unknown, at: number) => this.show(item, at),
+    ]) as unknown[];
   }
 
   /**
@@ -164,6 +166,10 @@ class Elements extends NativeIterator implements Iterator<unknown, undefined> {
   constructor(array: ArrayHandler) {
     super();
     this.#array = array;
+  }
+
+  get [Symbol.toStringTag](): string {
+    return 'Array Iterator';
   }
 
   next(): IteratorResult<unknown, undefined> {

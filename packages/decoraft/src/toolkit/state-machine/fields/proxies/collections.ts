@@ -106,7 +106,8 @@ export class CollectionHandler extends Handler<Collection> {
       log.onRollback(() => insert(source, key, before));
       insert(source, key, value);
     } else if (pending) {
-      pending.added.set(key, source instanceof Map ? value : key);
+      // A Set stores -0 as 0.
+      pending.added.set(key, source instanceof Map ? value : key === 0 ? 0 : key);
     } else {
       log.onRollback(() => source.delete(key));
       insert(source, key, value);
@@ -122,14 +123,14 @@ export class CollectionHandler extends Handler<Collection> {
     // A key that the collection lacks may be any object of the program.
     if (isKept || this.pending?.added.has(key)) log.noteWrite(this, key, REMOVED);
     if (!isKept) return this.pending?.added.delete(key) === true;
-    this.#defer(log).deleted.add(key);
+    this.#openChanges(log).deleted.add(key);
     return true;
   }
 
   clear(): void {
     const log = this.openLog();
     log.beforeWrite(this.source, ALL_KEYS);
-    const changes = this.#defer(log);
+    const changes = this.#openChanges(log);
     log.noteWrite(this, ALL_KEYS, REMOVED);
     changes.isCleared = true;
     changes.added.clear();
@@ -163,13 +164,10 @@ export class CollectionHandler extends Handler<Collection> {
     return this.source.has(key) && !this.pending?.hides(key);
   }
 
-  #defer(log: Recorder): Changes {
+  #openChanges(log: Recorder): Changes {
     if (this.pending) return this.pending;
     const changes = new Changes(this.source);
-    log.onCommit(() => {
-      changes.applyTo(this.source);
-      this.pending = undefined;
-    });
+    this.defer(log, () => changes.applyTo(this.source));
     return (this.pending = changes);
   }
 }

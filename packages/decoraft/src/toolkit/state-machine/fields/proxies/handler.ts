@@ -61,6 +61,8 @@ export abstract class Handler<Source extends object = object> implements ProxyHa
   declare readonly lender: Lender;
   declare readonly source: Source;
   declare readonly proxy: object;
+  /** The changes of the running command that wait for its commit. */
+  declare pending: unknown;
 
   // The other members belong to the last call that has reached the object. The next one overwrites them.
   declare callNumber: number;
@@ -70,13 +72,12 @@ export abstract class Handler<Source extends object = object> implements ProxyHa
   declare hash: number | undefined;
   /** `undefined` unless the reads of the object are traced: see `read-trace.ts`. */
   declare id: ObjectId | undefined;
-  /** The changes that wait for the commit. */
-  declare pending: unknown;
 
   constructor(lender: Lender, source: Source, target: object = source) {
     this.lender = lender;
     this.source = source;
     this.proxy = new Proxy(target, this);
+    this.pending = undefined;
     this.reach(0, undefined, undefined, undefined);
   }
 
@@ -95,8 +96,16 @@ export abstract class Handler<Source extends object = object> implements ProxyHa
     this.key = key;
     this.hash = undefined;
     this.id = id;
-    this.pending = undefined;
     this.callNumber = callNumber;
+  }
+
+  /** Must precede the first change that waits. The commit calls `apply`, and both ends of a command clear {@link pending}. */
+  protected defer(log: Recorder, apply: () => void): void {
+    log.onRollback(() => (this.pending = undefined));
+    log.onCommit(() => {
+      apply();
+      this.pending = undefined;
+    });
   }
 
   /** Returns the source, or a shallow copy with the changes that wait for the commit. */

@@ -97,7 +97,7 @@ export class ObjectHandler<Source extends object = object> extends Handler<Sourc
     const log = this.openLog();
     log.beforeWrite(this.source, key);
     if (!Object.hasOwn(this.source, key)) return true;
-    if (!this.pending) log.onCommit(() => this.#applyDeletions());
+    if (!this.pending) this.defer(log, () => this.#applyDeletions());
     log.noteWrite(this, key, REMOVED);
     this.pending ??= { keys: new Set(), isSaved: false };
     this.pending.keys.add(key);

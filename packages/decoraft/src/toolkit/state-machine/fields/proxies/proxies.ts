@@ -10,8 +10,9 @@
  * | `ReadOnlyRun` | is reported to its live query    | fails the call    |
  *
  * Creating a proxy costs several times as much as using it. So a call that has reached many objects leaves its proxies
- * to the next call of that instance: see `proxy-cache.ts`. No result can depend on that, because a proxy only knows its
- * object. The first time that a call reaches it, the call overwrites all else.
+ * to the next call of that instance: see `proxy-cache.ts`. No call can notice that. A proxy only knows its object, because
+ * each call that reaches it overwrites all else. And the user's code can keep no proxy to compare it with a later one,
+ * unless it breaks the rule for libraries that stay loaded.
  *
  * The proxies serve one call at a time. A query within a command has its own, which wrap those of the command.
  */

@@ -1,4 +1,5 @@
 import { type CacheBudget, CacheItem } from '../../../rows/index.js';
+import type { NamedMachine } from '../machine-state.js';
 import { Proxies } from './proxies.js';
 
 /** A proxy, its handler, and its place in a Map. */
@@ -7,6 +8,8 @@ const PROXY_BYTES = 176;
 const MIN_KEPT = 32;
 /** The proxies of one instance may take this part of the budget. */
 const MAX_FRACTION = 1 / 4;
+
+export type Owner = Pick<NamedMachine, 'footprint' | 'instance'>;
 
 class KeptProxies extends CacheItem {
   readonly #instance: object;
@@ -39,39 +42,39 @@ export class ProxyCache {
   readonly #budget: CacheBudget;
   /** By their instances. */
   readonly #kept = new Map<object, KeptProxies>();
-  readonly #returned = new Map<object, Proxies>();
+  /** `undefined` stands for proxies that must be dropped. */
+  readonly #returned = new Map<object, Proxies | undefined>();
 
   constructor(budget: CacheBudget) {
     this.#budget = budget;
   }
 
   /** Returns the kept proxies of an instance, or new ones. */
-  lend(instance: object): Proxies {
-    const proxies = this.#returned.get(instance) ?? this.#kept.get(instance)?.proxies;
+  lend({ instance }: Owner): Proxies {
+    const proxies = this.#returned.has(instance)
+      ? this.#returned.get(instance)
+      : this.#kept.get(instance)?.proxies;
     return proxies && !proxies.isLent ? proxies : new Proxies();
   }
 
-  takeBack(instance: object, proxies: Proxies): void {
-    if (proxies.size >= MIN_KEPT) this.#returned.set(instance, proxies);
+  takeBack({ footprint, instance }: Owner, proxies: Proxies): void {
+    if (proxies.size >= MIN_KEPT && footprint?.isCached !== false) this.#returned.set(instance, proxies);
   }
 
   /** Counts the returned proxies. Must follow the outermost call. */
   settle(): void {
     if (this.#returned.size === 0) return;
     for (const [instance, proxies] of this.#returned) {
-      const { size, storedBytes } = proxies;
-      const bytes = size * PROXY_BYTES + storedBytes;
-      // By now, many of the objects may be gone.
-      const isWorn = storedBytes > size * PROXY_BYTES;
-      if (size < MIN_KEPT || isWorn || bytes > MAX_FRACTION * this.#budget.maxBytes) this.drop(instance);
-      else this.#budget.resize(this.#keep(instance, proxies), bytes);
+      const bytes = proxies ? weigh(proxies) : Infinity;
+      if (bytes > MAX_FRACTION * this.#budget.maxBytes) this.drop(instance);
+      else this.#budget.resize(this.#keep(instance, proxies!), bytes);
     }
     this.#returned.clear();
   }
 
   /** Must precede changes that pass no proxy, because those may freeze an object. */
   invalidate(instance: object): void {
-    if (this.#kept.has(instance) || this.#returned.has(instance)) this.#returned.set(instance, new Proxies());
+    this.#returned.set(instance, undefined);
   }
 
   drop(instance: object): void {
@@ -97,4 +100,9 @@ export class ProxyCache {
     this.#budget.add(kept);
     return kept;
   }
+}
+
+/** Infinite once commands have stored as much as the proxies take: by then, many of their objects may be gone. */
+function weigh({ size, storedBytes }: Proxies): number {
+  return storedBytes > size * PROXY_BYTES ? Infinity : size * PROXY_BYTES + storedBytes;
 }

@@ -26,7 +26,7 @@ import { findBug } from '../bugs.js';
 import { ALL_KEYS, type Collection, copyContent, haveEqualBytes, insert } from '../object-graph.js';
 import { type Call, Handler, unwrap } from '../proxies/handler.js';
 import { Proxies } from '../proxies/proxies.js';
-import type { ProxyCache } from '../proxies/proxy-cache.js';
+import type { Owner, ProxyCache } from '../proxies/proxy-cache.js';
 import { findLine, findRunningLine } from '../source-lines.js';
 import { replaceViews } from './results.js';
 
@@ -41,9 +41,9 @@ export interface ReadOnlyOptions {
   /** Names the code in errors, such as `threads.preview`. */
   readonly where: string;
   readonly observer?: ReadObserver | undefined;
-  /** Keeps the proxies of {@link instance}. Must be missing while a command may be changing that. */
+  /** Keeps the proxies of {@link machine}. Must be missing while a command may be changing that. */
   readonly cache?: ProxyCache | undefined;
-  readonly instance?: object;
+  readonly machine?: Owner;
 }
 
 /** The error of a call whose code has tried to write. Its `cause` is the bug, with the stack of the write. */
@@ -143,9 +143,9 @@ export class ReadOnlyRun implements Call {
       if (bug) this.#interpret(bug);
       return { kind: 'threw', thrown };
     } finally {
-      const { cache, instance } = this.#reading;
+      const { cache, machine } = this.#reading;
       this.#proxies?.endCall();
-      if (this.#proxies) cache?.takeBack(instance!, this.#proxies);
+      if (this.#proxies) cache?.takeBack(machine!, this.#proxies);
     }
   }
 
@@ -234,8 +234,8 @@ export class ReadOnlyRun implements Call {
   }
 
   #borrow(): Proxies {
-    const { cache, instance } = this.#reading;
-    this.#proxies = cache?.lend(instance!) ?? new Proxies();
+    const { cache, machine } = this.#reading;
+    this.#proxies = cache?.lend(machine!) ?? new Proxies();
     return this.#proxies.lendTo(this);
   }
 

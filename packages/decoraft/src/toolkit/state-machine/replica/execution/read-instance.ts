@@ -37,7 +37,7 @@ export function readInstance<Result>(
   const { instance, isTransactional } = machine;
   // A machine without rollback has only code of Decoraft.
   if (!isTransactional) return read(instance, WITHOUT_VIEWS);
-  return runReadOnly({ where, observer: observer?.objects, cache, instance }, (run) => {
+  return runReadOnly({ where, observer: observer?.objects, cache, machine }, (run) => {
     const view = new InstanceView(instance, run, observer);
     getContext().reader = view;
     try {

@@ -28,6 +28,7 @@ export class EntityCache {
 
   add(entity: Entity): void {
     this.#entities.set(entity.key, entity);
+    entity.footprint.isCached = true;
     this.#budget.add(entity);
     this.#budget.pinned = entity;
     this.recount(entity);
@@ -35,6 +36,7 @@ export class EntityCache {
 
   delete(entity: Entity): void {
     this.#entities.delete(entity.key);
+    entity.footprint.isCached = false;
     if (entity.machine) this.#proxies.drop(entity.machine.instance);
     this.#budget.resize(entity, 0);
     this.#budget.delete(entity);

@@ -27,6 +27,7 @@ interface Measured {
 export class Footprint {
   /** At least the result of `Entity.measure`. A `MeteredCommand` lowers it. Differs between replicas. */
   maxStateBytes = Infinity;
+  isCached = false;
   #measuredBytes = 0;
   #addedBytes = Infinity;
   /** No measurement shows that a part of a string keeps the whole argument. Only sleep frees those. */
