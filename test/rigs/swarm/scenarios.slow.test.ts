@@ -25,3 +25,21 @@ test('the odd call survives crashes of all nodes before its state is copied', { 
   const { violation } = await swarm.run();
   expect({ hasDiverged, bugs, violation }).toEqual({ hasDiverged: true, bugs: [], violation: undefined });
 });
+
+// Seed 974000038: the limit for a new leader had run out before the supervisor restarted the voters.
+test('the check of progress waits for nodes whose disks fail after the faults have ended', async () => {
+  const focus = 'single-machine nodes=3 clients=1 durationMs=1000 faultEveryMs=100000 tickMs=2';
+  let endedCount = 0;
+  const swarm = new Swarm(1, focus, ({ kind }, { cluster }) => {
+    if (kind === 'ended') endedCount += 1;
+    if (kind !== 'end-of-faults') return;
+    for (const node of cluster.nodes) {
+      cluster.excuse(node);
+      node.disk.failNextFlush();
+    }
+    cluster.leader!.kill('killed');
+    cluster.startAll();
+  });
+  expect((await swarm.run()).violation).toBeUndefined();
+  expect(endedCount).toBeGreaterThan(1);
+});

@@ -77,7 +77,7 @@ export class SimulatedCluster {
     return this.#endedByDisk;
   }
 
-  /** When a node that stopped on its own was last restarted. */
+  /** When the supervisor has last restarted a node that stopped on its own, or when it will. */
   get lastStartMs(): number {
     return this.#lastStartMs;
   }
@@ -199,10 +199,11 @@ export class SimulatedCluster {
     if (!this.#mayEnd(node, code, phase)) return world.fail(error);
     if (DISK_ERRORS.has(code)) this.#endedByDisk += 1;
     if (code === 'Corrupted') node.disk.noticed();
-    world.after(millisecondsBetween(this.#supervision, ...RESTART_MS), 'restart', () => {
-      if (this.#heldDown.has(node.id)) return;
-      this.#lastStartMs = world.nowMs;
-      node.start();
+    const delayMs = millisecondsBetween(this.#supervision, ...RESTART_MS);
+    // An injected error of the disk may only show at the next write, after the faults have ended.
+    this.#lastStartMs = Math.max(this.#lastStartMs, world.nowMs + delayMs);
+    world.after(delayMs, 'restart', () => {
+      if (!this.#heldDown.has(node.id)) node.start();
     });
   }
 
