@@ -2,7 +2,8 @@ import { setImmediate } from 'node:timers/promises';
 import { Split } from 'decoraft/internal/features/split';
 import type { Dialer } from 'decoraft/internal/rpc';
 import { entities } from 'decoraft/server';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { Splitter } from '../../../packages/decoraft/src/features/split/split.js';
 import { CentAccount } from '../../toolkit/state-machine/entities/cent-account.js';
 import { AccountClient } from '../../toolkit/state-machine/entities/generated/account.client.js';
 import { FaultyLinks } from '../../support/faulty-links.js';
@@ -105,6 +106,25 @@ describe('a split', () => {
       await cluster.during(Promise.all([STAYS, MOVES].map((key) => fresh.get(key).post('led by c')))),
     ).toEqual([3, 3]);
     expect(await cluster.during(collect(fresh.keys()))).toEqual([STAYS, MOVES].toSorted());
+  });
+
+  // Seed 974000027: the settings that let the child follow its parent waited behind a hundred entities.
+  it('keeps copying at full speed while the child runs other releases', async () => {
+    let calls = 0;
+    const hashClasses = vi.spyOn(Splitter.prototype, 'hashClasses').mockImplementation(() => String(calls++));
+    onTestFinished(() => hashClasses.mockRestore());
+    const { rooms } = await cluster.connectToRooms();
+    const splitting = cluster.assembled('a').splitGroup('chat');
+    const isWaiting = () =>
+      cluster.replicas('chat').some(({ waiting }) => JSON.stringify(waiting).includes('other releases'));
+    await cluster.until('the parent waits for the releases of its child', isWaiting);
+    await cluster.pass(3_000, 50);
+
+    await cluster.during(Promise.all(findKeys(100, 1).map((key) => rooms.get(key).post('late'))));
+    await cluster.pass(5_000, 50);
+    expect(cluster.countStored(CHILD)).toBe(100);
+    hashClasses.mockRestore();
+    await cluster.during(splitting);
   });
 
   it('finishes during a change of members, and the new member receives its result', async () => {

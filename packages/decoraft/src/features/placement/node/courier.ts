@@ -18,6 +18,8 @@ const MAX_PARTS = 1_024;
 const MAX_BYTES = 2 * MAX_PART_BYTES;
 const TIMEOUT_MS = 5_000;
 const BACKOFF = { baseMs: 20, maxMs: 1_000 } as const;
+/** The child takes all parts, but its split cannot finish yet. */
+const OTHER_RELEASES = 'it runs other releases of the entities';
 
 /** The attempts to empty the queue of one lane. */
 interface Attempts {
@@ -108,8 +110,9 @@ export class Courier implements Duty {
     await Promise.resolve();
     for (let failures = 0; this.#hasWork(group, lane);) {
       try {
-        // A receiver that waits would log each attempt in full.
-        run.problem = await this.#deliver(group, lane, failures > 1 ? 1 : MAX_PARTS);
+        // A receiver that waits would log each attempt in full. One with other releases needs the settings in the queue.
+        const isRefused = failures > 1 && run.problem !== OTHER_RELEASES;
+        run.problem = await this.#deliver(group, lane, isRefused ? 1 : MAX_PARTS);
       } catch (thrown) {
         run.problem = getErrorMessage(thrown);
         this.#log(`could not deliver to the group ${group}`, thrown);
@@ -134,9 +137,7 @@ export class Courier implements Duty {
     await propose(node, { kind: 'split.confirm', group, lane, through, tables });
     const { copy } = node.replica.get(Split).state;
     const isCopied = copy?.child.group === group && copy.hasBegun && !copy.cursor;
-    return isCopied && tables !== node.replica.get(Split).tables
-      ? 'it runs other releases of the entities'
-      : undefined;
+    return isCopied && tables !== node.replica.get(Split).tables ? OTHER_RELEASES : undefined;
   }
 
   #log(message: string, thrown: unknown): void {
