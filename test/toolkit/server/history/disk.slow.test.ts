@@ -43,6 +43,26 @@ it('frequent restarts do not reset the age', async () => {
   expect(findHolders(SECRET)).toEqual([]);
 });
 
+// Seed 975000095
+it('a wall clock that is ahead of log time delays no purge', async () => {
+  const { cluster, findHolders, pass, write } = await start({
+    clock: (id, clock) => ({
+      now: () => clock.now() + (id === 'c' ? 10 * MAX_MS : 0),
+      monotonicMs: () => clock.monotonicMs(),
+      after: (...timer) => clock.after(...timer),
+    }),
+  });
+  // Without a leader, a node measures ages with its wall clock.
+  await cluster.closeNode('a', 'b', 'c');
+  await cluster.startNode('c');
+  await pass(500);
+  for (const id of ['a', 'b']) await cluster.startNode(id);
+  await cluster.leadBy('a');
+  await write('stays');
+  await pass(MAX_MS);
+  expect(findHolders(SECRET)).toEqual([]);
+});
+
 it('a member that is down delays no other, and removes the data soon after its return', async () => {
   const { cluster, findHolders, pass, write } = await start();
   await cluster.stopNode('c');

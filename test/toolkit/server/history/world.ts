@@ -16,7 +16,11 @@ export async function startWorld(settings: Partial<HostSettings>, options: Virtu
     machines: () => ({ note: new Note() }),
     logger: { log: (_, message) => logged.push(message) },
     getStorage: (id, clock) =>
-      durableStorage('/data', { clock, disk: disks[id as 'a'].forProcess(), segmentBytes: 4_096 }),
+      durableStorage('/data', {
+        clock: options.clock?.(id, clock) ?? clock,
+        disk: disks[id as 'a'].forProcess(),
+        segmentBytes: 4_096,
+      }),
   });
   onTestFinished(() => cluster.close());
   await cluster.leadBy('a');

@@ -46,8 +46,8 @@ export class HistoryExpiry implements Duty {
   readonly #stopping = new AbortController();
   #firstChange: FirstChange | undefined;
   #installCount = 0;
-  /** Bounds a recorded time that a wrong clock has put into the future. */
-  #startedMs: number | undefined;
+  /** The earliest time since the start. It bounds a recorded time that a wrong clock has put into the future. */
+  #startedMs = Infinity;
   /** Monotonic. Infinite during a purge. */
   #nextPurgeMs = 0;
   #ageMs = 0;
@@ -96,7 +96,7 @@ export class HistoryExpiry implements Duty {
       node.state.leader ? 0 : this.#options.group.ports.clock.now(),
     );
     if (node.replica.time === 0) return 0;
-    this.#startedMs ??= nowMs;
+    this.#startedMs = Math.min(this.#startedMs, nowMs);
     // The snapshot of another node brings the history of that node with it.
     if (installCount !== this.#installCount) this.#firstChange = undefined;
     this.#installCount = installCount;
