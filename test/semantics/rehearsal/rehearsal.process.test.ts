@@ -27,7 +27,7 @@ import {
 
 type Release = 'current' | 'next';
 
-const PROGRAM = '../../../semantics/rehearsal/node.ts';
+const PROGRAM = '../../../../semantics/rehearsal/node.ts';
 const IDS = ['a', 'b', 'c'];
 /** Between two rounds of the load. It keeps the log short, because each restart applies all of it. */
 const THINK_MS = 400;
