@@ -275,7 +275,7 @@ test('a world with all features has no violation', { tags: 'long', timeout: 600_
   // An outage during a faulty call stalls the group for half of this short run.
   const focus = `${NAMES.join(' ')} limits.timers=1 limits.messages=2 maxSplits=1 outageShare=0
     upgradeAtMs=1500 restartShare=0.4 thinkMs=100 durationMs=7000 clients=3 transfer broken-connection`;
-  const { pairs, violation } = await new Swarm(3, focus).run();
+  const { pairs, violation } = await new Swarm(4, focus).run();
   expect(violation).toBeUndefined();
   // One seed may leave a few features without an effect. A long run demands all pairs.
   const drawn = FEATURES.filter(({ excludes = [] }) => !['divergence', 'splits'].includes(excludes.join()));

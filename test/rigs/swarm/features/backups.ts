@@ -21,7 +21,7 @@ import { createViolation, type EndedRun, type Feature } from '../feature.js';
 /** For this long after a phase of a split, only some parts have uploaded it. Random moments rarely hit that. */
 const SPLIT_UPLOAD_MS = 300;
 /** What a restore suggests if the latest state is out of reach. */
-const ADVICE = /is missing; .* with --group (\S+) --before (\d+)$/;
+const ADVICE = /is missing; .* with --group (\S+) --before (\d+)/;
 
 /**
  * A continuous backup to a store with outages. After the run, the store is restored as it was at a random

@@ -50,6 +50,8 @@ class Viewer {
 
   refresh(): Outcome {
     this.isOutdated = false;
+    // The next line throws for a replica that has closed.
+    this.#outcome = undefined;
     const result = this.#replica.watch(this.#call, this.#onChange, admit(this.#principal));
     this.#outcome = result.outcome;
     this.isOutdated ||= result.trackingBytes === undefined;
@@ -58,7 +60,8 @@ class Viewer {
   }
 
   check(): void {
-    if (!this.isOutdated) checkFresh(this.#replica, this.#call, this.#principal, this.#outcome!);
+    if (!this.isOutdated && this.#outcome)
+      checkFresh(this.#replica, this.#call, this.#principal, this.#outcome);
   }
 
   leave(): void {
