@@ -204,8 +204,10 @@ export async function generateOnChange(
     offered: (names) => terminal.print(`Switching to the new code of ${names.join(', ')}`),
     failed: (message) => terminal.printError(`error: ${message}`),
   });
-  await watcher.ready;
+  await watcher.whenReady();
   await loop.run(program);
+  // The first run has named the files outside of the project.
+  await watcher.whenReady();
   terminal.print('Watching for changes; press Ctrl+C to stop.');
   await terminal.untilInterrupted();
   await watcher.close();

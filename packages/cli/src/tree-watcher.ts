@@ -1,5 +1,5 @@
 /** The only file that uses chokidar. */
-import { type FSWatcher, watch } from 'chokidar';
+import { type ChokidarOptions, type FSWatcher, watch } from 'chokidar';
 import { dirname, normalize, relative } from 'pathe';
 
 const SKIPPED_DIRECTORIES: ReadonlySet<string> = new Set(['node_modules', 'dist', 'coverage']);
@@ -14,29 +14,26 @@ export interface TreeListener {
 
 /** Watches the sources of a project, and the files outside of it that the generator reads. */
 export class TreeWatcher {
-  /** Resolves once the watcher notices every change in the project. */
-  readonly ready: Promise<void>;
   readonly #root: string;
   readonly #listener: TreeListener;
-  readonly #tree: FSWatcher;
-  readonly #others: FSWatcher;
+  /** A watcher of chokidar only reports once that it is ready, so further directories need a new one. */
+  readonly #watchers: FSWatcher[] = [];
+  readonly #starts: Promise<void>[] = [];
   readonly #otherDirectories = new Set<string>();
   #ignored: ReadonlySet<string> = new Set();
 
   constructor(root: string, listener: TreeListener) {
     this.#root = root;
     this.#listener = listener;
-    this.#tree = watch(root, {
-      ignoreInitial: true,
+    this.#watch(root, {
       followSymlinks: false,
       ignored: (path, stats) => stats?.isDirectory() === true && !this.#isInTree(path),
     });
-    this.#others = watch([], { ignoreInitial: true, depth: 0 });
-    for (const watcher of [this.#tree, this.#others]) {
-      watcher.on('all', (_event, path) => this.#report(normalize(path)));
-      watcher.on('error', (error) => listener.failed(error));
-    }
-    this.ready = new Promise((resolve) => this.#tree.once('ready', resolve));
+  }
+
+  /** Resolves once the watcher notices every change in the project, and in the files that it has received so far. */
+  async whenReady(): Promise<void> {
+    await Promise.all(this.#starts);
   }
 
   /** Also watches the directories of these files, wherever they are. */
@@ -44,7 +41,7 @@ export class TreeWatcher {
     for (const directory of paths.map((path) => dirname(path))) {
       if (this.#otherDirectories.has(directory) || this.#isInTree(directory)) continue;
       this.#otherDirectories.add(directory);
-      this.#others.add(directory);
+      this.#watch(directory, { depth: 0 });
     }
   }
 
@@ -54,7 +51,15 @@ export class TreeWatcher {
   }
 
   async close(): Promise<void> {
-    await Promise.all([this.#tree.close(), this.#others.close()]);
+    await Promise.all(this.#watchers.map((watcher) => watcher.close()));
+  }
+
+  #watch(directory: string, options: ChokidarOptions): void {
+    const watcher = watch(directory, { ...options, ignoreInitial: true });
+    watcher.on('all', (_event, path) => this.#report(normalize(path)));
+    watcher.on('error', (error) => this.#listener.failed(error));
+    this.#watchers.push(watcher);
+    this.#starts.push(new Promise((resolve) => watcher.once('ready', resolve)));
   }
 
   #report(path: string): void {
