@@ -82,7 +82,7 @@ async function measure(call: Call): Promise<string> {
 
 process.env['NODE_ENV'] = 'production';
 try {
-  const program = await buildProgram<Record<string, Call>>(project, 'bench');
+  const program = await buildProgram<{ fill(): Promise<void> }>(project, 'bench');
   const common = { secret: createSecret(), logger: noopLogger };
   const machines = program.createMachines();
   const peers = await freePeers(['a']);
@@ -90,12 +90,12 @@ try {
   const cluster = await connect([node.address], common);
   const tasks = program.open(cluster);
   const plain = { list: [], byId: new Map(), bytes: new Uint8Array(1_000_000) };
-  await (tasks['fill'] as () => Promise<void>)();
+  await tasks.fill();
   compileFunction(FILL).call(plain);
 
   const rows: Record<string, object> = {};
   for (const [at, [name, , body]] of CALLS.entries()) {
-    const inMachine = await measure((n) => tasks[`call${at}`]!(n));
+    const inMachine = await measure((Reflect.get(tasks, `call${at}`) as Call).bind(tasks));
     rows[name] = {
       'machine, ms': inMachine,
       'plain, ms': await measure(compileFunction(body, ['n']).bind(plain)),

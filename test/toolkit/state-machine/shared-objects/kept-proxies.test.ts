@@ -1,3 +1,4 @@
+import type { StateMachine } from 'decoraft';
 import { CacheBudget } from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
 import { machineId } from 'decoraft/internal/protocol';
@@ -25,7 +26,7 @@ define(Crowd);
 
 const scan = ({ jobs }: Jobs): number => jobs.reduce((sum, { id }) => sum + id, 0);
 
-function start({ count = 1_000, cacheBytes = 2 ** 24, create = (): Scripted => new Jobs() } = {}) {
+function start({ count = 1_000, cacheBytes = 2 ** 24, create = (): StateMachine => new Jobs() } = {}) {
   const cache = new CacheBudget(cacheBytes);
   const log = new TableLog<Jobs>(create, { cache });
   log.run((self) => {

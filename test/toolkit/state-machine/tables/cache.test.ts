@@ -103,7 +103,7 @@ describe('the rows that commands write', () => {
       });
     return (query: (self: Words) => unknown) => {
       for (const spy of engine) spy.mockClear();
-      return { value: log.read(query), reads: engine.flatMap((spy) => spy.mock.calls).length };
+      return { value: log.read(query), reads: engine.reduce((sum, spy) => sum + spy.mock.calls.length, 0) };
     };
   }
 
