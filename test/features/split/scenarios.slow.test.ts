@@ -108,7 +108,7 @@ describe('a split', () => {
     expect(await cluster.during(collect(fresh.keys()))).toEqual([STAYS, MOVES].toSorted());
   });
 
-  // Seed 974000027: the settings that let the child follow its parent waited behind a hundred entities.
+  // Seed 974000027: the child needed the new settings to switch, and a hundred entities preceded them in the queue.
   it('keeps copying at full speed while the child runs other releases', async () => {
     let calls = 0;
     const hashClasses = vi.spyOn(Splitter.prototype, 'hashClasses').mockImplementation(() => String(calls++));

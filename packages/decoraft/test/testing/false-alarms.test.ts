@@ -99,7 +99,7 @@ describe('the check of progress', () => {
     }));
 });
 
-/** Of four voters, a successor needs the vote of another follower. */
+/** In a group of four voters, a successor needs three votes, so it must also reach another follower. */
 describe('a hand-over waits for a dial', () => {
   const listFollowers = ({ cluster }: Script) => cluster.nodes.filter((node) => node !== cluster.leader);
 

@@ -20,7 +20,7 @@ import { createViolation, type EndedRun, type Feature } from '../feature.js';
 
 /** For this long after a phase of a split, only some parts have uploaded it. Random moments rarely hit that. */
 const SPLIT_UPLOAD_MS = 300;
-/** What a restore suggests if the latest state is out of reach. */
+/** Matches the options that a restore suggests if a gap precedes the newest entries. */
 const ADVICE = /is missing; .* with --group (\S+) --before (\d+)/;
 
 /**

@@ -115,7 +115,7 @@ export function saveContent(value: object): SavedContent {
   };
 }
 
-/** Hashing bytes costs fifty times as much as comparing them, so a command only hashes the blocks that it has changed. */
+/** Hashing bytes costs far more than comparing them, so a command only hashes the blocks that it has changed. */
 const BLOCK_BYTES = 4_096;
 
 /** Returns the offsets and the contents of the blocks that differ, if there are any. */

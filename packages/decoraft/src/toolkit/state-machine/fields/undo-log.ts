@@ -1,7 +1,7 @@
 /**
  * The undo log of one command. While the command runs, the fields of its machine hold proxies, which record how
- * to undo each change: see `proxies/`. Afterwards the fields hold the original objects again. `this` is never a proxy, so `#`
- * methods work.
+ * to undo each change: see `proxies/`. Afterwards the fields hold the original objects again. `this` is never a
+ * proxy, so `#` methods work.
  *
  * - The command sees each existing object through one proxy, and each new object as it is, so `===` works.
  * - Existing objects hold copies of the new ones, which the commit fills: see `intake.ts`. Neither contain

@@ -9,7 +9,7 @@ const MIN_KEPT = 32;
 /** The proxies of one instance may take this part of the budget. */
 const MAX_FRACTION = 1 / 4;
 
-export type Owner = Pick<NamedMachine, 'footprint' | 'instance'>;
+export type ProxiedInstance = Pick<NamedMachine, 'footprint' | 'instance'>;
 
 class KeptProxies extends CacheItem {
   readonly #instance: object;
@@ -50,14 +50,14 @@ export class ProxyCache {
   }
 
   /** Returns the kept proxies of an instance, or new ones. */
-  lend({ instance }: Owner): Proxies {
+  lend({ instance }: ProxiedInstance): Proxies {
     const proxies = this.#returned.has(instance)
       ? this.#returned.get(instance)
       : this.#kept.get(instance)?.proxies;
     return proxies && !proxies.isLent ? proxies : new Proxies();
   }
 
-  takeBack({ footprint, instance }: Owner, proxies: Proxies): void {
+  takeBack({ footprint, instance }: ProxiedInstance, proxies: Proxies): void {
     if (proxies.size >= MIN_KEPT && footprint?.isCached !== false) this.#returned.set(instance, proxies);
   }
 

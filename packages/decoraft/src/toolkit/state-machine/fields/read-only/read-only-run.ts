@@ -26,7 +26,7 @@ import { findBug } from '../bugs.js';
 import { ALL_KEYS, type Collection, copyContent, haveEqualBytes, insert } from '../object-graph.js';
 import { type Call, Handler, unwrap } from '../proxies/handler.js';
 import { Proxies } from '../proxies/proxies.js';
-import type { Owner, ProxyCache } from '../proxies/proxy-cache.js';
+import type { ProxiedInstance, ProxyCache } from '../proxies/proxy-cache.js';
 import { findLine, findRunningLine } from '../source-lines.js';
 import { replaceViews } from './results.js';
 
@@ -43,7 +43,7 @@ export interface ReadOnlyOptions {
   readonly observer?: ReadObserver | undefined;
   /** Keeps the proxies of {@link machine}. Must be missing while a command may be changing that. */
   readonly cache?: ProxyCache | undefined;
-  readonly machine?: Owner;
+  readonly machine?: ProxiedInstance;
 }
 
 /** The error of a call whose code has tried to write. Its `cause` is the bug, with the stack of the write. */

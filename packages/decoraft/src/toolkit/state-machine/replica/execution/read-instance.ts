@@ -73,7 +73,7 @@ class InstanceView implements ProxyHandler<object> {
     const value = (instance as unknown as Properties)[name];
     if (value instanceof TableField) {
       run.lastTable = String(name);
-      // Rows need no views: each read returns a frozen copy, and the store reports it to live queries.
+      // Rows need no views: they are frozen, their dates and bytes are copies, and the store reports each read to live queries.
       return value;
     }
     if (isEvent(value))
