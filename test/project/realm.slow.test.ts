@@ -6,6 +6,8 @@ import { Project } from './project.js';
 
 const TIME_MS = Date.UTC(2030, 0, 1);
 const FOREIGN = { TZ: 'America/St_Johns', LC_ALL: 'tr_TR.UTF-8' };
+const FLAGS = ['--import=tsx', '--expose-gc'];
+if (!('transfer' in ArrayBuffer.prototype)) FLAGS.push('--harmony-rab-gsab-transfer');
 
 const LIBRARY = `import nodeCrypto, { randomBytes, webcrypto } from 'node:crypto';
 import * as hooks from 'node:perf_hooks';
@@ -59,6 +61,16 @@ export class Room extends StateMachine {
   @qry pure(): string[] { return [atLoad, this.created, ...this.rows.index('hour').range({ limit: 1 }).map(({ indexKey }) => String(indexKey))]; }
   @index byHour() { return { key: zone() }; }
 }`,
+  'tape.machine.ts': `import { cmd, qry, StateMachine } from 'decoraft';
+export class Tape extends StateMachine {
+  private bytes = Uint8Array.of(1, 2);
+  @cmd grow(method: string, isKept: boolean): void {
+    const memory: ArrayBuffer = Reflect.get(this.bytes.buffer, method).call(this.bytes.buffer, this.bytes.length + 1);
+    this.bytes = new Uint8Array(memory);
+    if (!isKept) throw new Error('undone');
+  }
+  @qry read(): string { return this.bytes.join(); }
+}`,
   'trip.machine.ts': `import { type Steps, workflow, Workflow } from 'decoraft/workflows';
 import { draw, hour } from './library.js';
 export class Trip extends Workflow {
@@ -72,7 +84,7 @@ export class Trip extends Workflow {
   'main.js': `import { entities } from 'decoraft/server';
 import { loadRelease, testMachine } from 'decoraft/testing';
 import * as current from './generated/operations.js';
-const [Room, Trip] = [current.Room, current.Trip].map((type) => loadRelease(type, 1));
+const [Room, Tape, Trip] = [current.Room, current.Tape, current.Trip].map((type) => loadRelease(type, 1));
 const readProcess = () => [String(new Date(0)), (0.5).toLocaleString(), new Date().constructor === Date].join();
 const before = readProcess();
 globalThis.setting = 'of the program';
@@ -92,11 +104,15 @@ if (process.env.DISTURB) await new Promise(setImmediate).then(() => gc());
 attempt(() => trips.$advance(1000));
 rooms.$principal = { id: 'ada', roles: [] };
 const trip = attempt(() => trips.get('1').status().result);
-console.log(JSON.stringify({ local, refusal, pure, drawn, clocks, trip, stamp: attempt(room.stamped), peek: attempt(room.peek), before, after: readProcess() }));`,
+const tape = testMachine(new Tape());
+const grown = ['transfer', 'transferToFixedLength'].flatMap((method) => [false, true].map((isKept) => (attempt(() => tape.grow(method, isKept)), attempt(tape.read))));
+const own = new ArrayBuffer(1);
+own.transfer();
+console.log(JSON.stringify({ grown, isOwnDetached: own.detached, local, refusal, pure, drawn, clocks, trip, stamp: attempt(room.stamped), peek: attempt(room.peek), before, after: readProcess() }));`,
 };
 
 type Report = Record<'after' | 'before' | 'peek' | 'refusal' | 'stamp', string> &
-  Record<'clocks' | 'drawn' | 'local' | 'pure' | 'trip', unknown[]>;
+  Record<'clocks' | 'drawn' | 'grown' | 'local' | 'pure' | 'trip', unknown[]> & { isOwnDetached: boolean };
 
 const project = new Project(FILES);
 let home: Report;
@@ -105,7 +121,7 @@ let abroad: Report;
 function run(args: readonly string[], env: object): unknown {
   const options = { cwd: project.root, env: { ...process.env, TZ: 'UTC', LC_ALL: 'en_US.UTF-8', ...env } };
   return JSON.parse(
-    execFileSync(process.execPath, ['--import=tsx', '--expose-gc', ...args], {
+    execFileSync(process.execPath, [...FLAGS, ...args], {
       ...options,
       stdio: 'pipe',
       timeout: 100_000,
@@ -151,6 +167,11 @@ it('queries and access rules see the log time, and no setting of the program', (
 it('modules, constructors and indexes have UTC, and no secret random values', () => {
   expect(abroad.pure).toEqual(['0', '0', '0', '0']);
   expect(abroad.refusal).toContain('create the value in a command');
+});
+
+it('a rollback restores bytes whose buffer the command has transferred', () => {
+  expect(home.grown).toEqual(['1,2', '1,2,0', '1,2,0', '1,2,0,0']);
+  expect(home.isOwnDetached).toBe(true);
 });
 
 it('the program keeps its own time zone and locale', () => {

@@ -1,4 +1,8 @@
-/** Exchanges the methods of built-in prototypes that depend on the time zone or the locale of the process. */
+/**
+ * Exchanges the methods of built-in prototypes that depend on the time zone or the locale of the process, and those whose
+ * effect no rollback could undo.
+ */
+import { createTransferMethods } from './buffers.js';
 import { createUtcMethods, NativeDate } from './dates.js';
 import { createLocaleCompare, createLocaleMethods } from './locale.js';
 
@@ -59,6 +63,7 @@ function createExchange(): Exchange {
     localize(String.prototype, 'toLocaleLowerCase', 'toLocaleUpperCase'),
     localize(Number.prototype, 'toLocaleString'),
     localize(BigInt.prototype, 'toLocaleString'),
+    [ArrayBuffer.prototype, createTransferMethods()],
   ];
   const prototypes = groups.map(([prototype]) => prototype);
   const parameters = groups.map((_, at) => `prototype${at}`);
