@@ -42,6 +42,7 @@ export const BENCHMARKS = {
   ],
   adapters: ['the adapters for Socket.IO and Keyv', 'npx tsx bench/adapters/main.ts'],
   'code-path': ['the calls, promises and system calls of one command', 'npx tsx bench/code-path/main.ts'],
+  cold: ['the first seconds after a restart', 'npx tsx bench/application/cold.ts'],
   containment: ["the cost of one caller's bug for the others", 'npx tsx bench/containment/main.ts'],
   dev: [
     'the costs of a save, a release and a deployment',

@@ -5,7 +5,7 @@
 import { connect } from 'decoraft/client';
 import { median } from '../support/quantiles.js';
 import { type Market, openMarket } from './market.js';
-import { importRows, listOperations, PRODUCTS_PER_OUTLET } from './workload.js';
+import { importRows, listOperations, measureRate, PRODUCTS_PER_OUTLET } from './workload.js';
 
 export interface Report {
   readonly importedPerSecond: number;
@@ -16,7 +16,6 @@ export interface Report {
 }
 
 const OUTLETS = 5;
-const CALLERS = 64;
 const CHECKED_CALLS = 20;
 /** The operations take turns, so that a slow moment spoils only one sample. The first pass is the warm-up. */
 const PASSES_MS = [900, 600, 600, 600];
@@ -54,14 +53,4 @@ async function open(addresses: string[]): Promise<Market> {
   // Decoraft must also run if `pg` could not be installed.
   const { openSqlMarket } = await import('./sql-market.mjs');
   return openSqlMarket(addresses[0]!);
-}
-
-async function measureRate(call: () => Promise<unknown>, durationMs: number): Promise<number> {
-  const startMs = performance.now();
-  let count = 0;
-  const runCaller = async (): Promise<void> => {
-    for (; performance.now() - startMs < durationMs; count++) await call();
-  };
-  await Promise.all(Array.from({ length: CALLERS }, runCaller));
-  return (1_000 * count) / (performance.now() - startMs);
 }

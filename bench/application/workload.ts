@@ -9,6 +9,7 @@ export const PRODUCTS_PER_OUTLET = 5_000;
 /** The rows of one call of an import, and also those of a category, a brand and a wish list. */
 const BATCH = 250;
 const IMPORTS_IN_FLIGHT = 4;
+const CALLERS = 64;
 const KINDS_OF_ROWS = 5;
 const PLENTY = 10_000_000;
 
@@ -124,4 +125,15 @@ export function listOperations(market: Market, size: number): Record<string, Ope
 function fillBasket(ordinal: number): number[] {
   const width = PRODUCTS_PER_OUTLET / 10;
   return Array.from({ length: 10 }, (_, at) => at * width + draw(`product ${at}`, ordinal, width));
+}
+
+/** Returns the calls per second. */
+export async function measureRate(call: () => Promise<unknown>, durationMs: number): Promise<number> {
+  const startMs = performance.now();
+  let count = 0;
+  const runCaller = async (): Promise<void> => {
+    for (; performance.now() - startMs < durationMs; count++) await call();
+  };
+  await Promise.all(Array.from({ length: CALLERS }, runCaller));
+  return (1_000 * count) / (performance.now() - startMs);
 }
