@@ -6,8 +6,6 @@ import { Project } from './project.js';
 
 const TIME_MS = Date.UTC(2030, 0, 1);
 const FOREIGN = { TZ: 'America/St_Johns', LC_ALL: 'tr_TR.UTF-8' };
-const FLAGS = ['--import=tsx', '--expose-gc'];
-if (!('transfer' in ArrayBuffer.prototype)) FLAGS.push('--harmony-rab-gsab-transfer');
 
 const LIBRARY = `import nodeCrypto, { randomBytes, webcrypto } from 'node:crypto';
 import * as hooks from 'node:perf_hooks';
@@ -56,20 +54,11 @@ export class Room extends StateMachine {
   @qry show(): string { return local(this.day); }
   @cmd clocks(): number[] { return [Date.now(), ...clocks()]; }
   @cmd draw(): string[] { return [String(Math.random()), ...draw()]; }
+  @cmd memory(): number[] { return [Buffer.from('a'), Buffer.allocUnsafe(2), Buffer.allocUnsafeSlow(999).filter(Boolean)].flatMap(({ buffer }) => [...new Uint8Array(buffer)]); }
   @qry peek(): string { id(); return hour() + settings(); }
   @qry stamped(): string { return this.stamp.hour; }
   @qry pure(): string[] { return [atLoad, this.created, ...this.rows.index('hour').range({ limit: 1 }).map(({ indexKey }) => String(indexKey))]; }
   @index byHour() { return { key: zone() }; }
-}`,
-  'tape.machine.ts': `import { cmd, qry, StateMachine } from 'decoraft';
-export class Tape extends StateMachine {
-  private bytes = Uint8Array.of(1, 2);
-  @cmd grow(method: string, isKept: boolean): void {
-    const memory: ArrayBuffer = Reflect.get(this.bytes.buffer, method).call(this.bytes.buffer, this.bytes.length + 1);
-    this.bytes = new Uint8Array(memory);
-    if (!isKept) throw new Error('undone');
-  }
-  @qry read(): string { return this.bytes.join(); }
 }`,
   'trip.machine.ts': `import { type Steps, workflow, Workflow } from 'decoraft/workflows';
 import { draw, hour } from './library.js';
@@ -84,7 +73,7 @@ export class Trip extends Workflow {
   'main.js': `import { entities } from 'decoraft/server';
 import { loadRelease, testMachine } from 'decoraft/testing';
 import * as current from './generated/operations.js';
-const [Room, Tape, Trip] = [current.Room, current.Tape, current.Trip].map((type) => loadRelease(type, 1));
+const [Room, Trip] = [current.Room, current.Trip].map((type) => loadRelease(type, 1));
 const readProcess = () => [String(new Date(0)), (0.5).toLocaleString(), new Date().constructor === Date].join();
 const before = readProcess();
 globalThis.setting = 'of the program';
@@ -104,15 +93,11 @@ if (process.env.DISTURB) await new Promise(setImmediate).then(() => gc());
 attempt(() => trips.$advance(1000));
 rooms.$principal = { id: 'ada', roles: [] };
 const trip = attempt(() => trips.get('1').status().result);
-const tape = testMachine(new Tape());
-const grown = ['transfer', 'transferToFixedLength'].flatMap((method) => [false, true].map((isKept) => (attempt(() => tape.grow(method, isKept)), attempt(tape.read))));
-const own = new ArrayBuffer(1);
-own.transfer();
-console.log(JSON.stringify({ grown, isOwnDetached: own.detached, local, refusal, pure, drawn, clocks, trip, stamp: attempt(room.stamped), peek: attempt(room.peek), before, after: readProcess() }));`,
+console.log(JSON.stringify({ memory: room.memory(), poolSize: Buffer.poolSize, local, refusal, pure, drawn, clocks, trip, stamp: attempt(room.stamped), peek: attempt(room.peek), before, after: readProcess() }));`,
 };
 
 type Report = Record<'after' | 'before' | 'peek' | 'refusal' | 'stamp', string> &
-  Record<'clocks' | 'drawn' | 'grown' | 'local' | 'pure' | 'trip', unknown[]> & { isOwnDetached: boolean };
+  Record<'clocks' | 'drawn' | 'local' | 'memory' | 'pure' | 'trip', unknown[]> & { poolSize: number };
 
 const project = new Project(FILES);
 let home: Report;
@@ -121,7 +106,7 @@ let abroad: Report;
 function run(args: readonly string[], env: object): unknown {
   const options = { cwd: project.root, env: { ...process.env, TZ: 'UTC', LC_ALL: 'en_US.UTF-8', ...env } };
   return JSON.parse(
-    execFileSync(process.execPath, [...FLAGS, ...args], {
+    execFileSync(process.execPath, ['--import=tsx', '--expose-gc', ...args], {
       ...options,
       stdio: 'pipe',
       timeout: 100_000,
@@ -169,9 +154,9 @@ it('modules, constructors and indexes have UTC, and no secret random values', ()
   expect(abroad.refusal).toContain('create the value in a command');
 });
 
-it('a rollback restores bytes whose buffer the command has transferred', () => {
-  expect(home.grown).toEqual(['1,2', '1,2,0', '1,2,0', '1,2,0,0']);
-  expect(home.isOwnDetached).toBe(true);
+it('a Buffer has no other memory of the process', () => {
+  expect(home.memory).toEqual([97, 0, 0]);
+  expect(home.poolSize).toBe(Buffer.poolSize);
 });
 
 it('the program keeps its own time zone and locale', () => {

@@ -1,8 +1,4 @@
-/**
- * Exchanges the methods of built-in prototypes that depend on the time zone or the locale of the process, and those whose
- * effect no rollback could undo.
- */
-import { createTransferMethods } from './buffers.js';
+/** Exchanges the members of built-in objects that depend on the time zone, the locale or the memory of the process. */
 import { createUtcMethods, NativeDate } from './dates.js';
 import { createLocaleCompare, createLocaleMethods } from './locale.js';
 
@@ -53,6 +49,8 @@ function localize(prototype: object, ...names: string[]) {
   return [prototype, createLocaleMethods(prototype, names)] as const;
 }
 
+const allocateZeros = (size: number): Buffer => Buffer.alloc(size);
+
 function createExchange(): Exchange {
   const groups: (readonly [prototype: object, methods: object])[] = [
     [NativeDate.prototype, { constructor: undefined }],
@@ -63,8 +61,10 @@ function createExchange(): Exchange {
     localize(String.prototype, 'toLocaleLowerCase', 'toLocaleUpperCase'),
     localize(Number.prototype, 'toLocaleString'),
     localize(BigInt.prototype, 'toLocaleString'),
-    [ArrayBuffer.prototype, createTransferMethods()],
   ];
+  // A small Buffer is otherwise a view of a pool, so `Buffer.from(text).buffer` would have other data of the process.
+  if (typeof Buffer === 'function')
+    groups.push([Buffer, { poolSize: 0, allocUnsafe: allocateZeros, allocUnsafeSlow: allocateZeros }]);
   const prototypes = groups.map(([prototype]) => prototype);
   const parameters = groups.map((_, at) => `prototype${at}`);
   const places = groups.flatMap(([, methods], at) =>

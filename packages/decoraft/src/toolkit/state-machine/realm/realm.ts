@@ -8,8 +8,8 @@
  *   They read the time and the random numbers of the running call, from `sources.ts`. Code without those
  *   gets `probes.ts`.
  * - Methods such as `getHours` and `localeCompare` belong to prototypes, which the whole process shares.
- *   `prototypes.ts` exchanges them for the duration of a call, for those of `dates.ts`, `locale.ts` and
- *   `buffers.ts`. Calls are synchronous, so the rest of the program always finds its own methods.
+ *   `prototypes.ts` exchanges them for the duration of a call, for those of `dates.ts` and `locale.ts`. Calls are
+ *   synchronous, so the rest of the program always finds its own methods.
  *
  * So each call of a release's code must go through {@link runInContext}, which also gives it fresh modules: see
  * `modules/program.ts`. Logs depend on all behaviour in this folder: a change needs a new `ReleasedProgram.version`.

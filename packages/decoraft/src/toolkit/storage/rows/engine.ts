@@ -23,6 +23,9 @@ const VERSION = '2.15.0';
 /** For all groups of the process together. */
 const WRITE_BUFFER_BYTES = 64 * 2 ** 20;
 
+/** Small values that were read share this much memory, because an allocation for each would cost as much as its read. */
+const SLAB_BYTES = 8 * 2 ** 10;
+
 /** Enough to load the engine, to open a database, or to flush one. */
 export const ENGINE_DESCRIPTORS = 16;
 const LOAD_RETRY_MS = 100;
@@ -149,13 +152,24 @@ export function fitBounds({ from, isReversed, to }: RowRange): {
   return { start, end: isReversed ? from.slice(0, endBytes) : fitTo(endBytes) };
 }
 
-/** @param shared The engine overwrites it at its next read. `end` is absent if the value fills it. */
+/** Not a slab of `ByteWriter`: each buffered write would keep the reads around it in memory. */
+let slab = new Uint8Array(0);
+let slabOffset = 0;
+
+/**
+ * Returns no Buffer, which behaves differently: no replica may notice where a row was.
+ *
+ * @param shared The engine overwrites it at its next read. `end` is absent if the value fills it.
+ */
 function copyValue(shared: Buffer & { readonly end?: number }): Uint8Array {
-  // Not into a slab of `ByteWriter`: each buffered write would keep the reads around it in memory.
-  const copy = Buffer.allocUnsafe(shared.end ?? shared.length);
+  const length = shared.end ?? shared.length;
+  if (slabOffset + length > slab.length) {
+    slab = new Uint8Array(Math.max(length, SLAB_BYTES));
+    slabOffset = 0;
+  }
+  const copy = slab.subarray(slabOffset, (slabOffset += length));
   shared.copy(copy);
-  // A Buffer behaves differently, and no replica may notice where a row was.
-  return new Uint8Array(copy.buffer, copy.byteOffset, copy.length);
+  return copy;
 }
 
 function getOptions(): RocksDatabaseOptions {
