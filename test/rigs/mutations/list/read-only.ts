@@ -1,7 +1,8 @@
 import type { Mutation } from '../mutation.js';
 
-const RUN = 'packages/decoraft/src/toolkit/state-machine/fields/read-only/read-only-run.ts';
-const PROXIES = 'packages/decoraft/src/toolkit/state-machine/fields/proxies';
+const FIELDS = 'packages/decoraft/src/toolkit/state-machine/fields';
+const RUN = `${FIELDS}/read-only/read-only-run.ts`;
+const PROXIES = `${FIELDS}/proxies`;
 const KEPT = 'test/toolkit/state-machine/shared-objects/kept-proxies.test.ts';
 const READS = 'test/toolkit/state-machine/read-only/reads.test.ts';
 const WRITES = 'test/toolkit/state-machine/read-only/writes.slow.test.ts';
@@ -17,7 +18,7 @@ export const READ_ONLY: readonly Mutation[] = [
   {
     name: 'read-only: a query receives the stored date',
     test: WRITES,
-    file: 'packages/decoraft/src/toolkit/state-machine/fields/object-graph.ts',
+    file: `${FIELDS}/content-copy.ts`,
     find: 'return new Date(value.getTime());',
     replace: 'return value;',
   },
@@ -76,5 +77,33 @@ export const READ_ONLY: readonly Mutation[] = [
     file: `${PROXIES}/proxies.ts`,
     find: 'callNumber === this.callNumber && this.#call',
     replace: 'callNumber >= 0 && this.#call',
+  },
+  {
+    name: 'copies of bytes: a live query misses their change',
+    test: KEPT,
+    file: `${FIELDS}/undo-log.ts`,
+    find: 'this.beforeWrite(value, ALL_KEYS);',
+    replace: '',
+  },
+  {
+    name: 'copies of bytes: the quota counts the original as removed',
+    test: KEPT,
+    file: `${FIELDS}/undo-log.ts`,
+    find: 'this.#contents?.get(value)?.source ?? unwrap(value)',
+    replace: 'unwrap(value)',
+  },
+  {
+    name: 'copies of bytes: a field keeps detached memory',
+    test: KEPT,
+    file: `${FIELDS}/undo-log.ts`,
+    find: 'copy.isDetached && this.abort()',
+    replace: 'copy.isDetached',
+  },
+  {
+    name: 'copies of bytes: a checkpoint does not restore them',
+    test: KEPT,
+    file: `${FIELDS}/object-graph.ts`,
+    find: 'new Map(this.#contents)',
+    replace: 'new Map<unknown, object>()',
   },
 ];

@@ -1,7 +1,8 @@
 import type { StateMachine } from 'decoraft';
 import { CacheBudget } from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
-import { machineId } from 'decoraft/internal/protocol';
+import { machineId, type SessionId } from 'decoraft/internal/protocol';
+import { DEFAULT_QUOTAS } from 'decoraft/internal/rpc';
 import assert from 'node:assert';
 import { describe, expect, it } from 'vitest';
 import { define, Scripted, TableLog } from '../tables/table-log.js';
@@ -135,10 +136,63 @@ it('the digest shows which byte a command has changed, and to what', () => {
   expect(new Set(digests).size).toBe(changes.length);
 });
 
-it('a clone takes no memory from the state', () => {
+describe('a command that detaches binary data', () => {
+  const detach = (bytes: Uint8Array): Uint8Array =>
+    structuredClone(bytes, { transfer: [bytes.buffer as ArrayBuffer] });
+  const readBytes = ({ bytes }: Jobs) => [bytes.length, bytes[0], Object.hasOwn(bytes, 'tag')];
+
+  describe.each([
+    ['with an undo log', () => undefined],
+    ['with a checkpoint', ({ jobs }: Jobs) => Object.freeze(jobs[0])],
+  ])('%s', (_name, begin) => {
+    it('is rolled back', () => {
+      const { log } = start({ count: 1 });
+      const fail = (self: Jobs): void => {
+        begin(self);
+        detach(Object.assign(self.bytes, { 0: 1, tag: true }));
+        throw new Error('undone');
+      };
+      expect(() => log.run(fail)).toThrow('undone');
+      expect(log.run(readBytes)).toEqual([20_000, 0, false]);
+    });
+
+    it('can store the new owner of the memory', () => {
+      const { log } = start({ count: 1 });
+      log.run((self) => void (begin(self), (self.bytes = detach(self.bytes).fill(7) as Jobs['bytes'])));
+      expect(log.read(readBytes)).toEqual([20_000, 7, false]);
+    });
+
+    it('fails if a field still holds it', () => {
+      const { log } = start({ count: 1 });
+      const stream = (self: Jobs): void => {
+        begin(self);
+        void new ReadableStream({ type: 'bytes', start: (controller) => controller.enqueue(self.bytes) });
+      };
+      expect(() => log.run(stream)).toThrow('detached');
+      expect(log.read(readBytes)).toEqual([20_000, 0, false]);
+    });
+  });
+});
+
+it('a live query notices a changed byte, and no command that only reads it', () => {
   const { log } = start({ count: 1 });
-  log.run(({ bytes }) => void structuredClone(bytes, { transfer: [bytes.buffer] }));
-  expect(log.read(({ bytes }) => bytes.length)).toBe(20_000);
+  let changeCount = 0;
+  log.watch(
+    ({ bytes }) => bytes[0],
+    () => (changeCount += 1),
+  );
+  log.run(({ bytes }) => bytes[0]);
+  expect(changeCount).toBe(0);
+  log.run(({ bytes }) => void (bytes[0] = 1));
+  expect(changeCount).toBe(1);
+});
+
+it('a user earns no room from the bytes that her commands have read', () => {
+  const { log } = start({ count: 1 });
+  log.principal = { id: 'eve', roles: [], quotas: DEFAULT_QUOTAS };
+  log.session = log.append({ kind: 'open-session', timeoutMs: 5_000 }).index as SessionId;
+  log.run(({ jobs }) => jobs.push(...Array.from({ length: 100 }, () => ({ id: 1 }))));
+  expect(log.replica.quotas.getUsed('eve', 'machineBytes')).toBeGreaterThan(5_000);
 });
 
 it('a Set stores -0 as 0, also after a deletion', () => {

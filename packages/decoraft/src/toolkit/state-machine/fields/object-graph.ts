@@ -1,15 +1,8 @@
 /** Classifies, copies and restores the objects that the fields of a machine hold. */
-import {
-  areEqualBytes,
-  createMemory,
-  getBytes,
-  getMemoryClass,
-  hasDataPrototype,
-  isSecret,
-  normalizeNaN,
-} from '../../base/index.js';
+import { hasDataPrototype, isSecret } from '../../base/index.js';
 import { isEvent } from '../api/event.js';
 import { TableField } from '../api/table.js';
+import { copyContent } from './content-copy.js';
 import { isOrdinaryClass } from './private-fields.js';
 
 export type Properties = Record<PropertyKey, unknown>;
@@ -77,68 +70,6 @@ export function findReachable(root: object): ReadonlySet<object> {
 /** Returns an empty object or array with the prototype of `value`. */
 export function createEmpty(value: object): object {
   return Array.isArray(value) ? [] : (Object.create(Reflect.getPrototypeOf(value)) as object);
-}
-
-/** Snapshots keep only the time of a date. */
-export function removeProperties(date: object): void {
-  for (const key of Object.keys(date)) Reflect.deleteProperty(date, key);
-}
-
-/** The content of a date or of binary data at one moment. */
-interface SavedContent {
-  /** Returns a value that describes the change since then, if there is one. */
-  readonly findChange: () => unknown;
-  readonly restore: () => void;
-}
-
-export function saveContent(value: object): SavedContent {
-  if (value instanceof Date) {
-    const timeMs = value.getTime();
-    return {
-      findChange: () => (Object.is(value.getTime(), timeMs) ? undefined : value),
-      restore() {
-        removeProperties(value);
-        value.setTime(timeMs);
-      },
-    };
-  }
-  const bytes = getBytes(value);
-  const copy = bytes.slice();
-  return {
-    findChange: () =>
-      haveEqualBytes(bytes, copy)
-        ? undefined
-        : findChangedBlocks(normalizeNaN(value, copy), normalizeNaN(value)),
-    restore() {
-      if (bytes.length > 0) bytes.set(copy);
-    },
-  };
-}
-
-/** Hashing bytes costs far more than comparing them, so a command only hashes the blocks that it has changed. */
-const BLOCK_BYTES = 4_096;
-
-/** Returns the offsets and the contents of the blocks that differ, if there are any. */
-function findChangedBlocks(before: Uint8Array, after: Uint8Array): readonly unknown[] | undefined {
-  const blocks: unknown[] = [];
-  for (let at = 0; at < before.length; at += BLOCK_BYTES) {
-    const block = after.subarray(at, at + BLOCK_BYTES);
-    if (!haveEqualBytes(block, before.subarray(at, at + BLOCK_BYTES))) blocks.push(at, block);
-  }
-  return blocks.length > 0 ? blocks : undefined;
-}
-
-/** For megabytes, the native comparison is many times as fast. Browsers lack it. */
-export function haveEqualBytes(one: Uint8Array, other: Uint8Array): boolean {
-  return typeof Buffer === 'function' ? Buffer.compare(one, other) === 0 : areEqualBytes(one, other);
-}
-
-/** Returns a copy of a date or of binary data, and a secret as it is. Native code would reject their proxies. */
-export function copyContent(value: object): object | undefined {
-  if (value instanceof Date) return new Date(value.getTime());
-  const memory = getMemoryClass(value);
-  if (memory) return createMemory(memory, getBytes(value));
-  return isSecret(value) ? value : undefined;
 }
 
 /** The properties or entries of one object at one moment. */
@@ -209,7 +140,8 @@ export class Checkpoint {
   readonly #machine: object;
   readonly #copies = new Map<object, ShallowCopy>();
   readonly #prototypes = new Map<object, object | null>();
-  readonly #contents: (() => void)[] = [];
+  /** The copies of dates and binary data, by their originals. */
+  readonly #contents = new Map<unknown, object>();
 
   constructor(machine: object) {
     this.#machine = machine;
@@ -217,7 +149,7 @@ export class Checkpoint {
     for (const object of objects) {
       const prototype = Reflect.getPrototypeOf(object);
       const kind = getKind(object);
-      if (kind === 'date' || kind === 'binary') this.#contents.push(saveContent(object).restore);
+      if (kind === 'date' || kind === 'binary') this.#contents.set(object, copyContent(object)!);
       else if (kind !== 'secret') {
         const copy = new ShallowCopy(object);
         this.#copies.set(object, copy);
@@ -228,16 +160,15 @@ export class Checkpoint {
     }
   }
 
-  /** Restores objects in place. Freezing cannot be undone, so locked objects are replaced. */
+  /** Restores objects in place. Locked objects and binary data are replaced: nothing undoes `freeze` or `transfer`. */
   restore(): void {
-    const replacements = new Map<unknown, object>();
+    const replacements = new Map(this.#contents);
     for (const object of this.#copies.keys())
       if (object !== this.#machine && isLocked(object)) replacements.set(object, createEmpty(object));
     const convert = (value: unknown): unknown => replacements.get(value) ?? value;
     for (const [object, prototype] of this.#prototypes)
       Reflect.setPrototypeOf(convert(object) as object, convert(prototype) as object | null);
     for (const [object, copy] of this.#copies) copy.writeTo(convert(object) as object, convert);
-    for (const restore of this.#contents) restore();
   }
 }
 
@@ -295,7 +226,7 @@ export function replaceTail(array: unknown[], start: number, tail: readonly unkn
 /** The key of an access that concerns a whole object. */
 export const ALL_KEYS = Symbol('decoraft.allKeys');
 
-/** Receives the writes that pass the proxies of an undo log, before they happen. See `replica/live/reads.ts`. */
+/** Receives the writes of an undo log, before they happen. See `replica/live/reads.ts`. */
 export interface WriteObserver {
   write(target: object, key: unknown): void;
   /**
@@ -304,6 +235,4 @@ export interface WriteObserver {
    * @param addedHoles The change in the number of its holes, which may be negative.
    */
   replace?(removed: readonly unknown[], added: readonly unknown[], addedHoles: number): void;
-  /** Receives a date or binary data, which have no proxies. */
-  expose(value: object): void;
 }

@@ -18,8 +18,7 @@ export function createFieldsContext(realm: Realm | undefined, sources: Sources, 
 /** The same function for all calls: a new closure in the global object cost a third of a short command. */
 function cloneWithoutProxies<Value>(value: Value, options?: Parameters<typeof structuredClone>[1]): Value {
   try {
-    // The option `transfer` takes the memory from binary data. A command has the originals, and could not undo that.
-    return getNativeClone()(removeProxies(value) as Value, getContext().command ? undefined : options);
+    return getNativeClone()(removeProxies(value) as Value, options);
   } catch (thrown) {
     getContext().log?.abort();
     throw thrown;

@@ -7,14 +7,15 @@
  * - Existing objects hold copies of the new ones, which the commit fills: see `intake.ts`. Neither contain
  *   proxies.
  * - Deletions wait for the commit.
- * - Dates and binary data have no proxies, which native functions would reject. They are copied when first
- *   read.
+ * - Native functions would reject the proxy of a date or of binary data, so the command sees a copy. The commit writes
+ *   its changes back. The original is out of reach of `transfer()` and the like, whose effect nothing could undo.
  * - Each change is recorded before it is made, because a time limit may end the command at any statement.
  * - Anything else aborts the run, see {@link UndoLog.abort}.
  */
 import { compareText } from '../../base/index.js';
 import { isEvent } from '../api/event.js';
 import { getContext } from '../realm/context.js';
+import { ContentCopy } from './content-copy.js';
 import type { Digest } from './digest.js';
 import { Intake, type Owner } from './intake.js';
 import { isInherited, type NamedMachine } from './machine-state.js';
@@ -26,8 +27,6 @@ import {
   isImmutable,
   isReference,
   type Properties,
-  removeProperties,
-  saveContent,
   type WriteObserver,
 } from './object-graph.js';
 import { ArrayHandler } from './proxies/arrays.js';
@@ -53,8 +52,10 @@ export class UndoLog implements Recorder, Owner {
   readonly #cache: ProxyCache | undefined;
   /** Borrowed on first use: many commands only have numbers, strings and tables. */
   #proxies: Proxies | undefined;
-  /** For each object that {@link #proxies} lacks: its original, its proxy, or the object itself. */
+  /** What the command sees of each stored object that {@link #proxies} lacks. */
   #others: Map<object, object> | undefined;
+  /** The copies of dates and binary data, by the objects that the command sees. */
+  #contents: Map<unknown, ContentCopy> | undefined;
   readonly #machine: NamedMachine;
   #reads: ReadTrace | undefined;
   readonly #intake = new Intake(this);
@@ -245,12 +246,19 @@ export class UndoLog implements Recorder, Owner {
   }
 
   find(value: unknown): unknown {
-    return isReference(value) ? (this.#intake.findCopy(value) ?? unwrap(value)) : value;
+    return isReference(value) ? (this.#intake.findCopy(value) ?? this.unwrap(value)) : value;
+  }
+
+  /** Returns the object for which a proxy or a copy stands, and any other value as it is. */
+  unwrap(value: unknown): unknown {
+    return this.#contents?.get(value)?.source ?? unwrap(value);
   }
 
   findOwned(value: object): object | undefined {
     const handler = findHandler(value);
     if (handler) return handler.call === this ? handler.source : undefined;
+    const content = this.#contents?.get(value);
+    if (content) return content.source;
     const isOwned = this.#others?.has(value) || this.#findPath(value) || value === this.#fields;
     return isOwned || immutables.has(value) ? value : undefined;
   }
@@ -280,18 +288,18 @@ export class UndoLog implements Recorder, Owner {
       return isConstant ? value : this.#reach(this.#proxies!.create(value), holder, key, id);
     }
     this.traceRead(holder, ACCESS.content, key, value);
-    this.observer?.expose(value);
-    const content = saveContent(value);
-    this.onRollback(content.restore);
+    const copy = new ContentCopy(value);
+    (this.#contents ??= new Map()).set(copy.visible, copy);
     this.onCommit(() => {
-      if (kind === 'date') removeProperties(value);
-      const change = content.findChange();
+      const change = copy.findChange();
       if (change === undefined) return;
+      this.beforeWrite(value, ALL_KEYS);
+      copy.writeBack();
       // Another field may hold it too.
       this.#hasChangedContent = true;
       this.noteWrite(holder, key, change);
     });
-    return value;
+    return copy.visible;
   }
 
   #wrapFields(): void {
@@ -317,6 +325,8 @@ export class UndoLog implements Recorder, Owner {
   prepare(): void {
     // The command may have caught the error.
     if (this.isAborted) throw ABORTED;
+    // Only the whole state shows whether it still holds that object.
+    this.#contents?.forEach((copy) => copy.isDetached && this.abort());
     const fields = this.#fields;
     const names = Object.keys(fields);
     for (let at = 0; at < names.length; at++) {
@@ -327,7 +337,7 @@ export class UndoLog implements Recorder, Owner {
       if (isKnown && value === before) continue;
       if (!isKnown && isInherited(this.#machine.instance, name))
         this.#intake.refuse('a field that hides a method', name);
-      if (isKnown && unwrap(value) === before) this.#setField(name, before);
+      if (isKnown && this.unwrap(value) === before) this.#setField(name, before);
       else if (!isEvent(value)) this.#setField(name, this.store(value, name));
     }
     this.#noteFieldWrites(names);
@@ -336,7 +346,7 @@ export class UndoLog implements Recorder, Owner {
     this.#machine.footprint?.grow(this.#intake.bytes);
   }
 
-  /** Applies the deletions, which cannot be undone. */
+  /** Applies the deletions, and the changes of dates and binary data. That cannot be undone. */
   commit(): void {
     for (const change of this.#deferred) change();
     this.#end();

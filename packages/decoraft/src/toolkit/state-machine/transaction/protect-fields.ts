@@ -119,7 +119,6 @@ function combineObservers(
   return {
     write: (target, key) => observers.forEach((observer) => observer.write(target, key)),
     replace: (...change) => observers.forEach((observer) => observer.replace?.(...change)),
-    expose: (value) => observers.forEach((observer) => observer.expose(value)),
   };
 }
 

@@ -18,7 +18,6 @@ import {
   getParts,
   isReference,
 } from '../../fields/object-graph.js';
-import { unwrap } from '../../fields/proxies/handler.js';
 import type { UndoLog } from '../../fields/undo-log.js';
 import { weighHoles, weighObject, weighSlot } from '../../fields/memory.js';
 
@@ -50,8 +49,6 @@ export class GrowthObserver implements WriteObserver {
     this.#fieldsBefore = Object.values(machine);
   }
 
-  expose(): void {}
-
   /** Saves the content that the command is about to overwrite. Only the first write to each place matters. */
   write(target: object, key: unknown): void {
     this.#written.add(target);
@@ -74,7 +71,7 @@ export class GrowthObserver implements WriteObserver {
    * @param maxFreedBytes Limits a negative result.
    */
   countBytes(log: UndoLog, otherData: readonly unknown[], maxFreedBytes = 0): number {
-    const balance = new Balance();
+    const balance = new Balance((value) => log.unwrap(value));
     // The state holds empty copies of new objects until the commit. The log knows their originals.
     const toVisible = (stored: unknown) =>
       isReference(stored) && log.findOwned(stored) ? log.show(stored) : stored;
@@ -123,7 +120,7 @@ export class GrowthObserver implements WriteObserver {
  */
 export function observeWithoutLog(machine: object): (maxFreedBytes?: number) => number {
   const old = findReachable(Object.values(machine).filter((value) => !isEvent(value)));
-  const balance = new Balance();
+  const balance = new Balance((value) => value);
   const countAll = (sign: 1 | -1): void => {
     balance.count(Object.values(machine), sign);
     for (const object of old) {
@@ -159,11 +156,17 @@ class Balance {
   #bytes = 0;
   /** The number of places that each object has gained. */
   readonly #places = new Map<object, number>();
+  readonly #unwrap: (value: unknown) => unknown;
+
+  /** @param unwrap Returns the object of the state for which a value of the command stands. */
+  constructor(unwrap: (value: unknown) => unknown) {
+    this.#unwrap = unwrap;
+  }
 
   count(values: Iterable<unknown>, sign: 1 | -1): void {
     for (const value of values) {
       this.#bytes += sign * weighSlot(value);
-      const object = unwrap(value);
+      const object = this.#unwrap(value);
       if (isReference(object)) this.#places.set(object, (this.#places.get(object) ?? 0) + sign);
     }
   }
@@ -181,7 +184,7 @@ class Balance {
     // A new object counts in each place that receives it, because its removal will count in each place too.
     // Sorted, so that a part which several objects share counts alike in any order.
     for (const [object, places] of added.toSorted((left, right) => right[1] - left[1]))
-      for (const size of listSizes(object, seen, readNew)) this.#bytes += places * size;
+      for (const size of this.#listSizes(object, seen, readNew)) this.#bytes += places * size;
 
     // Stopping early keeps the work in proportion to the added data, even if the command removes a huge collection.
     const minBytes = 0 - maxFreedBytes;
@@ -192,12 +195,38 @@ class Balance {
     for (const [object, places] of this.#places) if (places > 0) seen.add(object);
     for (const [object, places] of this.#places) {
       if (places >= 0) continue;
-      for (const size of listSizes(object, seen, read)) {
+      for (const size of this.#listSizes(object, seen, read)) {
         this.#bytes -= size;
         if (this.#bytes <= minBytes) return minBytes;
       }
     }
     return Math.max(minBytes, this.#bytes);
+  }
+
+  /**
+   * Yields the estimated size of everything inside of `root`, and adds each object to `seen`. Does not look
+   * inside an object that is in `seen` already, or for which `read` returns nothing.
+   */
+  *#listSizes(
+    root: object,
+    seen: Set<object>,
+    read: (object: object) => object | undefined,
+  ): Generator<number, void> {
+    // A stack replaces recursion, because the state may be nested more deeply than the call stack allows.
+    const stack = [root];
+    for (let object = stack.pop(); object; object = stack.pop()) {
+      if (seen.has(object)) continue;
+      seen.add(object);
+      const content = read(object);
+      if (!content) continue;
+      yield weighObject(content);
+      if (getKind(object) === 'opaque') continue;
+      for (const part of Array.isArray(content) ? listElements(content) : getParts(content)) {
+        yield weighSlot(part);
+        if (isReference(part)) stack.push(this.#unwrap(part) as object);
+      }
+      yield weighHoles(countHoles(object));
+    }
   }
 }
 
@@ -206,32 +235,6 @@ function readEntry(target: object, key: unknown): Entry {
   if (target instanceof Set) return target.has(key) ? [key] : [];
   const name = key as PropertyKey;
   return Object.hasOwn(target, name) ? [name, Reflect.get(target, name)] : [];
-}
-
-/**
- * Yields the estimated size of everything inside of `root`, and adds each object to `seen`. Does not look
- * inside an object that is in `seen` already, or for which `read` returns nothing.
- */
-function* listSizes(
-  root: object,
-  seen: Set<object>,
-  read: (object: object) => object | undefined,
-): Generator<number, void> {
-  // A stack replaces recursion, because the state may be nested more deeply than the call stack allows.
-  const stack = [root];
-  for (let object = stack.pop(); object; object = stack.pop()) {
-    if (seen.has(object)) continue;
-    seen.add(object);
-    const content = read(object);
-    if (!content) continue;
-    yield weighObject(content);
-    if (getKind(object) === 'opaque') continue;
-    for (const part of Array.isArray(content) ? listElements(content) : getParts(content)) {
-      yield weighSlot(part);
-      if (isReference(part)) stack.push(unwrap(part) as object);
-    }
-    yield weighHoles(countHoles(object));
-  }
 }
 
 /**

@@ -17,7 +17,8 @@
  * The proxies serve one call at a time. A query within a command has its own, which wrap those of the command.
  */
 import { getDataKind } from '../../../base/index.js';
-import { type Collection, copyContent } from '../object-graph.js';
+import { copyContent } from '../content-copy.js';
+import type { Collection } from '../object-graph.js';
 import { ArrayHandler } from './arrays.js';
 import { CollectionHandler } from './collections.js';
 import { type Call, type Handler, type Lender, unwrap } from './handler.js';

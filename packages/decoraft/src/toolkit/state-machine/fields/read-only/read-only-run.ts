@@ -23,7 +23,8 @@
 import { DecoraftError, getBytes, getDataKind, rethrowFault } from '../../../base/index.js';
 import { resetScope } from '../../realm/realm.js';
 import { findBug } from '../bugs.js';
-import { ALL_KEYS, type Collection, copyContent, haveEqualBytes, insert } from '../object-graph.js';
+import { copyContent, haveEqualBytes } from '../content-copy.js';
+import { ALL_KEYS, type Collection, insert } from '../object-graph.js';
 import { type Call, Handler, unwrap } from '../proxies/handler.js';
 import { Proxies } from '../proxies/proxies.js';
 import type { ProxiedInstance, ProxyCache } from '../proxies/proxy-cache.js';
@@ -191,8 +192,8 @@ export class ReadOnlyRun implements Call {
   }
 
   /** Fails the run. @param action Continues "only a command may". */
-  refuse(action: string): never {
-    const refusal = createRefusal(action);
+  refuse(action: string, remedy?: string): never {
+    const refusal = createRefusal(action, remedy);
     this.refusal ??= refusal;
     throw refusal;
   }
@@ -228,7 +229,10 @@ export class ReadOnlyRun implements Call {
     if (bug.message.includes('incompatible receiver') && this.#options !== COPIED_COLLECTIONS)
       this.nextRun = COPIED_COLLECTIONS;
     if (this.lastTable === undefined || !WRITES_FROZEN.test(bug.message)) return;
-    bug.message = describeRefusal(`change a row, such as one of this.${this.lastTable}`);
+    bug.message = describeRefusal(
+      `change a row, such as one of this.${this.lastTable}`,
+      `call this.${this.lastTable}.set(key, { ...row, … }) in a @cmd, or work on a copy`,
+    );
     lines.set(bug, findLine(bug));
     this.refusal ??= bug;
   }
@@ -306,13 +310,14 @@ class TracedCopy extends Handler {
 }
 
 /** A `TypeError`, so that the node reports a bug. It names no key, because the caller may not be allowed to read it. */
-function createRefusal(action: string): Error {
-  const refusal = new TypeError(describeRefusal(action));
+function createRefusal(action: string, remedy?: string): Error {
+  const refusal = new TypeError(describeRefusal(action, remedy));
   lines.set(refusal, findRunningLine());
   return refusal;
 }
 
-function describeRefusal(action: string): string {
-  const copies = '{ ...item }, list.toSorted(), new Date(date) or structuredClone(value)';
-  return `only a command may ${action}; move that to a @cmd, or work on a copy, such as ${copies}`;
-}
+const WORK_ON_COPY =
+  'move that to a @cmd, or work on a copy, such as { ...item }, list.toSorted(), new Date(date) or structuredClone(value)';
+
+const describeRefusal = (action: string, remedy = WORK_ON_COPY): string =>
+  `only a command may ${action}; ${remedy}`;

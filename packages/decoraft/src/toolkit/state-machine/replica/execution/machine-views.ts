@@ -79,7 +79,7 @@ export class MachineViews {
     const preserve = (value: object): void => {
       for (const { source } of views) source.preserve(value);
     };
-    return { write: preserve, expose: preserve, settle: () => this.settle(machine) };
+    return { write: preserve, settle: () => this.settle(machine) };
   }
 
   /** Makes the views of a machine independent of it, so that it may change in any way. */

@@ -113,7 +113,10 @@ class InstanceView implements ProxyHandler<object> {
 
   refuseTableWrite(field: object): never {
     const name = listTables(this.instance).find((each) => getTable(this.instance, each) === field);
-    return this.run.refuse(name === undefined ? 'change a table' : `change the table this.${name}`);
+    return this.run.refuse(
+      name === undefined ? 'change a table' : `change the table this.${name}`,
+      'move that to a @cmd',
+    );
   }
 
   preventExtensions(): never {

@@ -80,7 +80,7 @@ export class MachineInputs {
       if (machine.isTransactional && !writes.isComplete) for (const input of this.#all) input.invalidate();
       this.#compareFields(instance);
       this.#invalidate(WHOLE_MACHINE, ALL_KEYS);
-      for (const [target, written] of writes.finish()) this.#invalidate(target, written);
+      for (const [target, written] of writes.places) this.#invalidate(target, written);
     }
   }
 

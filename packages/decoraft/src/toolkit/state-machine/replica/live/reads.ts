@@ -9,14 +9,8 @@
  * The objects of an entity change with each sleep. So its reads and writes are pairs of its key and the name of a
  * field. Two fields may share an object, so a change within any object counts for all fields that hold objects.
  */
-import { getBytes, type RowRange } from '../../../base/index.js';
-import {
-  ALL_KEYS,
-  getParts,
-  haveEqualBytes,
-  isReference,
-  type WriteObserver,
-} from '../../fields/object-graph.js';
+import type { RowRange } from '../../../base/index.js';
+import { ALL_KEYS, getParts, isReference, type WriteObserver } from '../../fields/object-graph.js';
 import type { ReadObserver } from '../../fields/read-only/read-only-run.js';
 
 /** A query with more reads depends on its whole machine. Limits the memory of one query. */
@@ -108,7 +102,7 @@ export class ReadSet implements ReadObserver {
     if (this.#count > MAX_READS) return;
     // A change of an array may move all of its elements.
     const key = Array.isArray(target) ? ALL_KEYS : property;
-    if (this.add(getContentOwner(target), key)) this.#count += 1;
+    if (this.add(target, key)) this.#count += 1;
     if (this.#count <= MAX_READS) return;
     this.keys.clear();
     this.add(WHOLE_MACHINE, ALL_KEYS);
@@ -144,32 +138,10 @@ export class ReadSet implements ReadObserver {
 export class WriteSet implements WriteObserver {
   /** Whether the undo log has seen all writes. */
   isComplete = false;
-  readonly #writes: (readonly [object, unknown])[] = [];
-  readonly #exposed: (readonly [object, Uint8Array])[] = [];
+  /** The written objects and keys. */
+  readonly places: (readonly [object, unknown])[] = [];
 
   write(target: object, key: unknown): void {
-    this.#writes.push([target, key]);
+    this.places.push([target, key]);
   }
-
-  expose(value: object): void {
-    this.#exposed.push([value, getContent(value).slice()]);
-  }
-
-  /** Returns the written objects and keys. Call it after the command. */
-  finish(): readonly (readonly [object, unknown])[] {
-    for (const [value, before] of this.#exposed)
-      if (!haveEqualBytes(before, getContent(value))) this.write(getContentOwner(value), ALL_KEYS);
-    return this.#writes;
-  }
-}
-
-/** Views of one buffer may overlap. */
-function getContentOwner(value: object): object {
-  return ArrayBuffer.isView(value) ? value.buffer : value;
-}
-
-function getContent(value: object): Uint8Array {
-  // A command may have detached a buffer, which then allows no view.
-  if ((value as Partial<ArrayBuffer>).byteLength === 0) return new Uint8Array(0);
-  return getBytes(value instanceof Date ? Float64Array.of(value.getTime()) : value);
 }
