@@ -38,4 +38,19 @@ describe('a replica store', () => {
     }
     expect([...outcomes]).toEqual([`${ENTRIES} entries, same disk`, '0 entries, new disk']);
   });
+
+  it('leaves no file of a checkpoint that was being written when the log closed', async () => {
+    const disk = new SimulatedDisk(1);
+    const store = durableReplicaStore('/placed', { disk: disk.forProcess(), random: seededRandom(1) });
+    const log = await store.get('g', {}).open(OWNER);
+    const database = (await log.loadRowEngine!())();
+    disk.beforeOperation = async (_, path) => {
+      if (path.includes('/rows/')) await new Promise(setImmediate);
+    };
+    const checkpoint = database.checkpoint!(0, () => undefined);
+    await log.close();
+    await store.remove('g');
+    await checkpoint;
+    expect(await store.list()).toEqual([]);
+  });
 });

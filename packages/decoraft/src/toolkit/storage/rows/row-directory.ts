@@ -153,8 +153,8 @@ export class RowDirectory {
     await ifExists(this.disk.remove(this.folders.getPath(DAMAGE_NOTE)));
   }
 
-  /** Makes {@link close} wait for a database that is closing. If that fails, the next start deletes it. */
-  closeAfter(closing: Promise<void>): void {
+  /** Makes {@link close} wait for the last work of a database. If that fails, the next start deletes its files. */
+  closeAfter(closing: Promise<unknown>): void {
     this.#closing = Promise.allSettled([this.#closing, closing]).then(() => undefined);
   }
 

@@ -7,11 +7,13 @@ import type { RowDirectory } from './row-directory.js';
 
 export const SINGLE_FILE = 'all.rows';
 
+type Directory = Pick<RowDirectory, 'closeAfter' | 'createCheckpoint' | 'disk'>;
+
 /** The engine for a simulated disk, which RocksDB cannot use. Its checkpoint is one file of frames. */
 export class SingleFileDatabase extends MemoryDatabase {
-  readonly #directory: Pick<RowDirectory, 'createCheckpoint' | 'disk'>;
+  readonly #directory: Directory;
 
-  constructor(directory: Pick<RowDirectory, 'createCheckpoint' | 'disk'>) {
+  constructor(directory: Directory) {
     super();
     this.#directory = directory;
   }
@@ -24,7 +26,7 @@ export class SingleFileDatabase extends MemoryDatabase {
   }
 
   checkpoint(): Promise<RowCheckpoint> {
-    return this.#directory.createCheckpoint(async (path) => {
+    const creating = this.#directory.createCheckpoint(async (path) => {
       const data = concatBytes([...writeFrames(this.scan({ ...ALL_ROWS, from: '' }))]);
       const files = [{ name: SINGLE_FILE, bytes: data.length, checksum: crc32(data) }];
       const writer = new IncomingFiles(this.#directory.disk, path, files);
@@ -36,5 +38,8 @@ export class SingleFileDatabase extends MemoryDatabase {
       }
       return files;
     });
+    // As with RocksDB, no file may appear after the log has closed: its directory may be deleted then.
+    this.#directory.closeAfter(creating);
+    return creating;
   }
 }
