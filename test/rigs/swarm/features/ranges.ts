@@ -5,7 +5,7 @@ import { call, check, type Feature, listReplicas } from '../feature.js';
 import { Folder } from '../folders/generated/operations.js';
 import { Folder as ReversedFolder } from '../folders/release-2/generated/operations.js';
 import { requestAtLeaders } from '../links/leaders.js';
-import { switchRelease } from './rollbacks.js';
+import { listActive, switchRelease } from './rollbacks.js';
 
 const MACHINE = 'folders';
 /** Each child has several keys in the index, so that a range over a few children takes several steps. */
@@ -78,6 +78,8 @@ export const ranges: Feature = {
       operate(stage) {
         if (draw() < 0.3) retry(stage);
         if (!has('rollbacks') || roots.length === 0) return;
+        // A new cluster takes the build of its first leader, so no deployment may precede that.
+        if (listActive(stage, MACHINE).length === 0) return;
         publish(stage);
         maybeUpgradeNode(stage, draw, 0.2);
         if (draw() < 0.3) switchRelease(stage, MACHINE, draw() < 0.5 ? 'newest' : undefined);

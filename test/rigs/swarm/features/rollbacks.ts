@@ -46,7 +46,7 @@ export const rollbacks: Feature = {
         },
       }),
       operate(stage) {
-        const active = listActive(stage);
+        const active = listActive(stage, MACHINE);
         if (active.length === 0) return;
         publish(stage);
         maybeUpgradeNode(stage, draw, 0.5);
@@ -58,7 +58,7 @@ export const rollbacks: Feature = {
         upgradeAllNodes(stage);
       },
       async audit(_client, stage) {
-        const kinds = new Set(listActive(stage).map((definition) => JSON.stringify(definition)));
+        const kinds = new Set(listActive(stage, MACHINE).map((definition) => JSON.stringify(definition)));
         check(
           kinds.size === 1,
           'parts-follow-rollbacks',
@@ -69,9 +69,10 @@ export const rollbacks: Feature = {
   },
 };
 
-function listActive(stage: Stage) {
+/** Returns the active definition of a machine at each replica that has one. */
+export function listActive(stage: Stage, machine: string) {
   return listReplicas(stage).flatMap(
-    ({ replica }) => replica.machines.activations.of(machineId(MACHINE))?.activated ?? [],
+    ({ replica }) => replica.machines.activations.of(machineId(machine))?.activated ?? [],
   );
 }
 
