@@ -44,6 +44,7 @@ describe('a replica store', () => {
     const store = durableReplicaStore('/placed', { disk: disk.forProcess(), random: seededRandom(1) });
     const log = await store.get('g', {}).open(OWNER);
     const database = (await log.loadRowEngine!())();
+    database.write([['key', Uint8Array.of(1)]]);
     disk.beforeOperation = async (_, path) => {
       if (path.includes('/rows/')) await new Promise(setImmediate);
     };
