@@ -52,7 +52,7 @@ export class UndoLog implements Recorder, Owner {
   readonly #cache: ProxyCache | undefined;
   /** Borrowed on first use: many commands only have numbers, strings and tables. */
   #proxies: Proxies | undefined;
-  /** What the command sees of each stored object that {@link #proxies} lacks. */
+  /** For each stored object that {@link #proxies} lacks, the object that the command sees. */
   #others: Map<object, object> | undefined;
   /** The copies of dates and binary data, by the objects that the command sees. */
   #contents: Map<unknown, ContentCopy> | undefined;
