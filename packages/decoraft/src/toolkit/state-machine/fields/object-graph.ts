@@ -160,7 +160,7 @@ export class Checkpoint {
     }
   }
 
-  /** Restores objects in place. Locked objects and binary data are replaced: nothing undoes `freeze` or `transfer`. */
+  /** Restores objects in place. Dates, binary data and locked objects are replaced: nothing undoes `freeze` or `transfer`. */
   restore(): void {
     const replacements = new Map(this.#contents);
     for (const object of this.#copies.keys())

@@ -9,7 +9,7 @@
  *   gets `probes.ts`.
  * - Methods such as `getHours` and `localeCompare` belong to prototypes, which the whole process shares.
  *   `prototypes.ts` exchanges them for the duration of a call, for those of `dates.ts` and `locale.ts`. Calls are
- *   synchronous, so the rest of the program always finds its own methods.
+ *   synchronous, so the rest of the program always finds its own methods. It also keeps `Buffer` from its shared pool.
  *
  * So each call of a release's code must go through {@link runInContext}, which also gives it fresh modules: see
  * `modules/program.ts`. Logs depend on all behaviour in this folder: a change needs a new `ReleasedProgram.version`.
