@@ -7,6 +7,8 @@ import {
   type Unsubscribe,
 } from '../toolkit/client/index.js';
 import { cmd, defineOperations, event, StateMachine, sub } from '../toolkit/state-machine/index.js';
+import { getRunning } from '../toolkit/state-machine/api/machine.js';
+import type { InstanceChange } from '../toolkit/state-machine/transaction/changes.js';
 import type { SimulatedProcess } from './simulated-process.js';
 
 /** The name under which every simulated node registers it, in addition to the user's machines. */
@@ -21,10 +23,10 @@ export class ProgressProbe extends StateMachine {
 
   @sub onSent = event<(client: string) => number>();
 
-  /** Returns the index of its entry. */
+  /** Returns the index of its entry in the log, which is lower than `context.index`. */
   @cmd report(client: string, number: number): number {
     this.onSent(client).notify(number);
-    return this.context.index;
+    return (getRunning(this, 'context') as InstanceChange).position.index;
   }
 }
 

@@ -40,8 +40,8 @@ export const DETERMINISM: readonly Mutation[] = [
     point: 'C48',
     focus: 'common',
     file: 'packages/decoraft/src/toolkit/state-machine/transaction/changes.ts',
-    find: 'return { index, ordinal, term, time, session,',
-    replace: 'return { index, ordinal, term, time: time && Date.now(), session,',
+    find: 'ordinal, term, time, session, principal, random',
+    replace: 'ordinal, term, time: time && Date.now(), session, principal, random',
   },
   {
     name: 'counters: the second run gets fresh modules',

@@ -60,16 +60,17 @@ class OddCall {
     this.#hitsLeader = run.draws.number('oddLeader', [0, 1]) === 1;
   }
 
-  getFace(index: number): number {
+  getFace(shownIndex: number): number {
     const { cluster, world } = this.stage!;
     const node = cluster.nodes.find(({ process }) => process && process === world.scheduler.current);
     if (!node) return this.finalFace;
     const isApplying = ({ appliedIndex, replica }: RaftService): boolean =>
-      appliedIndex < index && replica.visibleIndex === index;
+      appliedIndex < replica.visibleIndex && replica.visibleIndex + replica.indexOffset.value === shownIndex;
     const raft = node.runningReplicas.find(isApplying);
     // A full node tries the command before it logs it.
     if (!raft) return USUAL;
     if (!this.first) {
+      const index = raft.replica.visibleIndex;
       const victim = this.#hitsLeader ? node : choose(this.#run.random, cluster.nodes);
       this.first = { raft, index, victim, term: raft.term, face: victim === node ? ODD : USUAL };
       this.#readIndex = index;

@@ -31,7 +31,7 @@ export const erasures: Feature = {
           if (outcome.kind === 'error' && outcome.message.includes('changes no data until')) return;
           check(outcome.kind === 'value', 'erasures-apply', `the erasure of ${key} has failed`);
           if (replica.get(Split).holdsPartition(key))
-            erasedAt.set(key, Math.max(index, erasedAt.get(key) ?? 0));
+            erasedAt.set(key, Math.max(index + replica.indexOffset.value, erasedAt.get(key) ?? 0));
           note();
         });
       }

@@ -51,7 +51,7 @@ import type {
 import { ShortageError } from '../../toolkit/state-machine/replica/common/shortage.js';
 import { NamedCalls, SubscriptionsMachine } from './named-calls.js';
 import { createNamedSection } from './named-section.js';
-import { getTopicKey, NamedTopic, type PendingLimits } from './named-topic.js';
+import { getTopicKey, NamedTopic, type PendingLimits, readPosition } from './named-topic.js';
 import type { Semantics } from '../../toolkit/state-machine/semantics/versions.js';
 
 const MAX_SHOWN_LENGTH = 10_000;
@@ -144,7 +144,8 @@ export class NamedSubscriptions implements ReplicaFeature, NamedTopics, EventSin
     if (!known) this.#replaceAll([...this.all, topic]);
     this.#core.features.settingsChanged();
     const contracts = selection[2].map((id) => createContract(table.operations.get(id)!, table.types));
-    return { version: table.activated.version, contracts };
+    const indexOffset = this.#core.indexOffset.value;
+    return { version: table.activated.version, contracts, ...(indexOffset > 0 && { indexOffset }) };
   }
 
   /** Runs {@link DELETE_NAMED}. Returns false if there is no such subscription. */
@@ -164,7 +165,7 @@ export class NamedSubscriptions implements ReplicaFeature, NamedTopics, EventSin
   /** Runs {@link SKIP_NAMED}. */
   skip(selection: NamedSelection, position: string, principal: Principal | undefined): boolean {
     const topic = this.#find(selection);
-    if (!topic?.first || formatPosition(topic.first.position) !== position) return false;
+    if (!topic?.first || formatPosition(readPosition(topic.first)) !== position) return false;
     topic.skip();
     const reason = `subscription ${topic.name}: ${principal?.id ?? 'an operator'} has skipped the event ${position}`;
     // The active consumer still holds the event, until it joins again.
@@ -187,7 +188,7 @@ export class NamedSubscriptions implements ReplicaFeature, NamedTopics, EventSin
     if (!topic?.first) return undefined;
     const [timeMs, , id, parameters, value] = this.#decode(topic.first);
     return {
-      position: formatPosition(topic.first.position),
+      position: formatPosition(readPosition(topic.first)),
       name: machines.activations.of(topic.machine)?.operations.get(id)?.name ?? `#${id}`,
       timeMs,
       parameters: describeValue(() => parseCanonicalKey(bytesToKey(parameters))),
@@ -257,11 +258,22 @@ export class NamedSubscriptions implements ReplicaFeature, NamedTopics, EventSin
   ): readonly DeliveryNotice[] {
     const topics = this.ofEvent(key);
     if (topics.length === 0) return [];
-    const { codec, machines } = this.#core;
+    const { codec, indexOffset, machines } = this.#core;
     const { machine, operation } = parseEventPrefix(key);
     const parameters = keyToBytes(key.slice(getEventPrefix(key).length));
     const version = notifiedBy ?? machines.activations.of(machine)!.activated.version;
-    const stored = codec.encode([timeMs, version, operation, parameters, value] satisfies StoredEvent);
+    const shown =
+      indexOffset.value > 0
+        ? ([position.index + indexOffset.value, position.ordinal] as const)
+        : ([] as const);
+    const stored = codec.encode([
+      timeMs,
+      version,
+      operation,
+      parameters,
+      value,
+      ...shown,
+    ] satisfies StoredEvent);
     return topics.flatMap((topic): readonly DeliveryNotice[] => {
       topic.publish(position, stored);
       const isFull = topic.whenFull === 'end' && topic.getUsedFraction(this.share) > 1;

@@ -1,16 +1,19 @@
 import {
   CONSUME_NAMED,
   type EventPosition,
+  getShownPosition,
   type GroupLimits,
   type MachineId,
   machineId,
   type NamedSelection,
   type OperationId,
   type SessionId,
+  type StoredEvent,
   type SubscriptionId,
   SUBSCRIPTIONS_MACHINE,
   type WhenFull,
 } from '../../toolkit/protocol/index.js';
+import { decodeValue } from '../../toolkit/rpc/index.js';
 import { subscriptionKey } from '../../toolkit/state-machine/replica/events/event-keys.js';
 import {
   type PublishedEvent,
@@ -31,7 +34,7 @@ export class NamedTopic extends Topic {
   whenFull: WhenFull = 'end';
   /** If true, the topic is empty and stays so. */
   hasOverflowed = false;
-  /** The last acknowledged event. */
+  /** The position that programs have seen for the last acknowledged event. */
   acknowledged: EventPosition | undefined;
   /** The number of the first event that is not acknowledged. No earlier one is stored. */
   #seen = 0;
@@ -73,13 +76,13 @@ export class NamedTopic extends Topic {
   override acknowledge(subscription: Subscription, position: EventPosition): void {
     const seen = this.numberAfter(position);
     if (seen <= this.#seen || !this.isServed(subscription)) return;
-    this.acknowledged = this.at(seen - 1)!.position;
+    this.acknowledged = readPosition(this.at(seen - 1)!);
     this.#advance(seen);
   }
 
   /** Drops {@link first}, which must exist. */
   skip(): void {
-    this.acknowledged = this.first!.position;
+    this.acknowledged = readPosition(this.first!);
     this.#advance(this.#seen + 1);
   }
 
@@ -105,6 +108,11 @@ export class NamedTopic extends Topic {
     for (const subscription of this.subscriptions) subscription.seen = seen;
     this.trim();
   }
+}
+
+/** Returns the position that programs see for an event of a named topic. */
+export function readPosition({ position, value }: PublishedEvent): EventPosition {
+  return getShownPosition(decodeValue(value) as StoredEvent, position);
 }
 
 /** Returns the key that the consumers of a named subscription subscribe to. */

@@ -503,6 +503,7 @@ export class Candidate {
       const call = { ...timer, machine: tracked.machine };
       const output = shadow.run(call, {
         ...commands.entry,
+        indexOffset: actual.indexOffset.value,
         semantics: actual.semantics,
         time: timer.dueMs,
         // No command of the entry has such an ordinal, so the timer gets random numbers of its own.

@@ -41,12 +41,19 @@ export interface EventBatchContext {
   readonly attempt: number;
 }
 
+export interface PreparedConsumer {
+  /** Subscribes to the named subscription. */
+  readonly call: MachineCall;
+  /** See `EventContracts.indexOffset`. */
+  readonly indexOffset: number;
+}
+
 export interface ConsumerOptions<Event> extends ConsumeEventsOptions {
   readonly cluster: Cluster;
   /** Names the consumer in the log: `subscription orders`. */
   readonly what: string;
-  /** Creates the subscription if necessary. Returns the call that subscribes to it. */
-  readonly prepare: (signal: AbortSignal) => Promise<MachineCall>;
+  /** Creates the subscription if necessary. */
+  readonly prepare: (signal: AbortSignal) => Promise<PreparedConsumer>;
   readonly decode: (event: QueuedEvent) => Event;
   readonly handler: (events: readonly Event[], context: EventBatchContext) => unknown;
 }
@@ -105,7 +112,7 @@ export class Consumer<Event> {
   async #consumeInSession(): Promise<void> {
     const { signal } = this.#stop;
     const { batchSize = 500, prepare } = this.#options;
-    const call = await prepare(signal);
+    const { call, indexOffset } = await prepare(signal);
     // Without a time limit: a registration with an unknown outcome could become active and never acknowledge.
     const joining = new AbortController();
     const options = { timeoutMs: MAX_INT32, signal: joining.signal };
@@ -120,7 +127,7 @@ export class Consumer<Event> {
       while (!signal.aborted) {
         const batch = await rejectOnAbort(subscription.takeBatch(batchSize), signal);
         const handle = async (events: readonly QueuedEvent[]): Promise<boolean> => {
-          const isDone = await this.#handle(events, subscription);
+          const isDone = await this.#handle(events, subscription, subscription.id! + indexOffset);
           if (isDone) acknowledging = subscription.acknowledge(events.at(-1)!.position);
           return isDone;
         };
@@ -139,7 +146,11 @@ export class Consumer<Event> {
   }
 
   /** Repeats a batch until it succeeds. Returns false if it must be divided, or the subscription has ended. */
-  async #handle(batch: readonly QueuedEvent[], subscription: ClientSubscription): Promise<boolean> {
+  async #handle(
+    batch: readonly QueuedEvent[],
+    subscription: ClientSubscription,
+    fencingToken: number,
+  ): Promise<boolean> {
     const { maxRetryDelayMs: maxMs = 10_000, retryDelayMs: baseMs = 100 } = this.#options;
     const { signal: stop } = this.#stop;
     const { clock, random } = this.#cluster.ports;
@@ -151,7 +162,7 @@ export class Consumer<Event> {
         onAbort(session, () => lost.abort(session.reason)),
         subscription.onStatusChanged((status) => status.kind === 'ended' && lost.abort(status.reason)),
       ];
-      const context = { signal: lost.signal, fencingToken: subscription.id!, attempt };
+      const context = { signal: lost.signal, fencingToken, attempt };
       try {
         await this.#callHandler(batch, context, lost);
         return true;

@@ -10,6 +10,7 @@ import {
   findArgumentDifferences,
   findResultDifferences,
   formatPosition,
+  getShownPosition,
   type NamedSelection,
   type NamedSubscriptionRecord,
   type Operation,
@@ -30,6 +31,7 @@ import {
   type ConsumeEventsOptions,
   Consumer,
   type EventBatchContext,
+  type PreparedConsumer,
 } from './consumer.js';
 import { EntityClients } from './entity-clients.js';
 import type { QueuedEvent, Subscription } from './events/subscription.js';
@@ -166,11 +168,11 @@ export class NamedSubscription<
     const what = `subscription ${this.name}`;
     checkConsumeOptions(what, handler, options);
     let mayCreate = true;
-    const prepare = async (signal: AbortSignal): Promise<MachineCall> => {
-      const version = await this.#create({ signal }, mayCreate);
+    const prepare = async (signal: AbortSignal): Promise<PreparedConsumer> => {
+      const { indexOffset = 0, version } = await this.#create({ signal }, mayCreate);
       // A new subscription would hide that events were deleted while this consumer was away.
       mayCreate = false;
-      return createCall(CONSUME_NAMED, [...this.#selection, version]);
+      return { call: createCall(CONSUME_NAMED, [...this.#selection, version]), indexOffset };
     };
     const decode = (event: QueuedEvent) => this.#decode(event);
     const consumer = new Consumer({ ...options, cluster: this.#cluster, what, prepare, decode, handler });
@@ -188,10 +190,11 @@ export class NamedSubscription<
     return this.#cluster.command(createCall(DELETE_NAMED, this.#selection), options) as Promise<boolean>;
   }
 
-  /** Returns the version of the machine whose events fit this client. */
-  async #create(options: CallOptions | undefined, isFirst = true): Promise<number> {
+  /** The result has the version of the machine whose events fit this client. */
+  async #create(options: CallOptions | undefined, isFirst = true): Promise<EventContracts> {
     const call = createCall(CREATE_NAMED, [...this.#selection, isFirst ? this.#whenFull : null]);
-    const { contracts, version } = (await this.#cluster.command(call, options)) as EventContracts;
+    const created = (await this.#cluster.command(call, options)) as EventContracts;
+    const { contracts, version } = created;
     const sides = { older: 'on the node', newer: 'in the client' };
     for (const [at, id] of this.#selection[2].entries()) {
       const { contract: own, machine, name } = this.#events.get(id)!;
@@ -204,18 +207,19 @@ export class NamedSubscription<
       const message = `subscription ${this.name}: ${machine}.${name}: ${describeDifference(difference)}`;
       throw new DecoraftError('SchemaMismatch', `${message}; use a client of version ${version}`);
     }
-    return version;
+    return created;
   }
 
   #decode({ position, value: read }: QueuedEvent): NamedEvent<Source, Name> {
-    const [timeMs, version, id, encoded, value] = read() as StoredEvent;
+    const stored = read() as StoredEvent;
+    const [timeMs, version, id, encoded, value] = stored;
     const parameters = parseCanonicalKey(bytesToKey(encoded)) as unknown[];
     return {
       name: this.#events.get(id)!.name,
       key: this.#hasKeys ? parameters.shift() : undefined,
       parameters,
       value: decodeValue(value),
-      position: formatPosition(position),
+      position: formatPosition(getShownPosition(stored, position)),
       timeMs,
       version,
     } as never;

@@ -431,6 +431,8 @@ export interface GroupInfo {
   readonly hasPendingUpgrades: boolean;
   /** Set if a class keeps the group from being split: its name, the reason and the remedy. */
   readonly splitObstacle?: string | undefined;
+  /** The distance of `CommandContext.index` from the index of its entry. A node of 1.0.0-rc.5 sends none. */
+  readonly indexOffset?: number;
   /** A hash of the server's build, for as long as the server would hold back due work for a switch to it. */
   readonly awaitedBuild?: string;
   /** Set while the server avoids leadership, because its disk is full or slow. */

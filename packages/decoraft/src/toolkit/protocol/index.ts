@@ -263,6 +263,7 @@ export {
   DELETE_NAMED,
   type EventContracts,
   formatPosition,
+  getShownPosition,
   MAX_NAMED_SUBSCRIPTIONS,
   type NamedSelection,
   type NamedSubscriptionRecord,

@@ -75,16 +75,28 @@ export const CONSUME_NAMED = /* @__PURE__ */ createOperation('consume', 'sub', {
 export interface EventContracts {
   readonly version: number;
   readonly contracts: readonly Contract[];
+  /** The fencing token of a consumer is higher than its ID by this. Absent if it is 0. */
+  readonly indexOffset?: number;
 }
 
-/** An event of a named subscription. Its parameters have the canonical encoding. */
+/**
+ * An event of a named subscription. Its parameters have the canonical encoding. The last two elements are the position
+ * that programs see. They are missing if that is the position in the log.
+ */
 export type StoredEvent = readonly [
   timeMs: number,
   version: number,
   event: OperationId,
   parameters: Uint8Array,
   value: Uint8Array,
+  index?: number,
+  ordinal?: number,
 ];
+
+/** Returns the position that programs see for an event, given its position in the log. */
+export function getShownPosition(stored: StoredEvent, inLog: EventPosition): EventPosition {
+  return { index: stored[5] ?? inLog.index, ordinal: stored[6] ?? inLog.ordinal };
+}
 
 /** A named subscription and its lag. */
 export interface NamedSubscriptionRecord {

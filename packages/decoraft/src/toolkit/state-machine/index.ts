@@ -147,6 +147,7 @@ export { checkProgram } from './modules/check.js';
 export { loadProgram, type ReleasedProgram } from './modules/load.js';
 export type { Project } from './replica/machines/versioned-machine.js';
 export { type FeatureClass, Replica, type ReplicaOptions } from './replica.js';
+export { getIndexJump, INDEX_EPOCH_MS, INDEXES_PER_MS } from './replica/common/index-offset.js';
 export type { Section } from './replica/common/sections.js';
 export type { CommandListener } from './replica/calls/run-command.js';
 export type { CommandPosition } from './replica/common/position.js';

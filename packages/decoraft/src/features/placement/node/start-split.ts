@@ -32,7 +32,9 @@ export async function startSplit(view: ClusterView, name: string, roots: Roots):
   }
   if (info.splitObstacle)
     throw new DecoraftError('InvalidArgument', `cannot split ${parent}: ${info.splitObstacle}`);
-  return (await view.connectToTable(TIMEOUT_MS)).split(parent, info.lastIndex);
+  // The child has no offset, so its log must begin above the indexes that its entities have seen.
+  const shownIndex = info.lastIndex + (info.indexOffset ?? 0);
+  return (await view.connectToTable(TIMEOUT_MS)).split(parent, shownIndex);
 }
 
 /** Returns the views of the other members that respond. */

@@ -25,6 +25,9 @@ import {
 import { decodeValue, encodeValue } from '../../rpc/index.js';
 import {
   type FeatureClass,
+  getIndexJump,
+  INDEX_EPOCH_MS,
+  INDEXES_PER_MS,
   removeSessions,
   Replica,
   type ReplicaSnapshotHeader,
@@ -169,14 +172,6 @@ export interface RestoredGroupIdentity {
   readonly member: MemberRecord;
 }
 
-/** Minimum distance from the backup's index. More entries than any group will write after its backup. */
-const MIN_INDEX_JUMP = 1e12;
-/** Restored indexes follow the clock, faster than any group writes entries. */
-const INDEXES_PER_MS = 1_000;
-const INDEX_EPOCH_MS = Date.UTC(2025, 0);
-/** A century, so that a wrong clock cannot use up the indexes. */
-const MAX_ELAPSED_MS = 100 * 365 * 86_400_000;
-
 /**
  * Converts the state of a replica into the snapshot of a new group, with the same machines, one member and no
  * sessions. Requests in a session of the old group are refused, so no command is executed twice.
@@ -209,11 +204,10 @@ export function chooseRestoredIndex(
   random: Random,
   nowMs = systemClock.now(),
 ): number {
-  const countSince = (startMs: number): number =>
-    MIN_INDEX_JUMP + Math.floor(Math.min(Math.max(0, nowMs - startMs), MAX_ELAPSED_MS) * INDEXES_PER_MS);
-  const timed = countSince(INDEX_EPOCH_MS);
+  const timed = getIndexJump(nowMs - INDEX_EPOCH_MS);
   // A group is ahead of the clock if that was wrong, or if it takes back the keys of a child.
-  const index = timed > end.index ? timed : end.index + countSince(Math.max(end.timeMs, INDEX_EPOCH_MS));
+  const elapsedMs = nowMs - Math.max(end.timeMs, INDEX_EPOCH_MS);
+  const index = timed > end.index ? timed : end.index + getIndexJump(elapsedMs);
   return index + Math.floor(random() * INDEXES_PER_MS);
 }
 

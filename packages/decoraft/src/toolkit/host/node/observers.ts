@@ -10,7 +10,7 @@ export type Observed<Value> = ObservedEvent<Value> | SkippedEvents;
 
 export interface ObservedEvent<Value> {
   readonly kind: 'event';
-  /** Log index of the command, and the number of the event within it. */
+  /** The `context.index` of the command, and the number of the event within its entry. */
   readonly position: EventPosition;
   /** A copy for this listener. */
   readonly value: Value;
@@ -19,7 +19,7 @@ export interface ObservedEvent<Value> {
 /** A snapshot replaced entries that this node never applied. Their events are missing. */
 export interface SkippedEvents {
   readonly kind: 'gap';
-  /** The last index that this node applied before the gap. */
+  /** The last index that this node applied before the gap. Like {@link through}, it counts as `context.index` does. */
   readonly after: number;
   /** The last skipped index. */
   readonly through: number;
@@ -49,6 +49,8 @@ export interface LocalEventObserversOptions {
   readonly soon: (callback: () => void) => void;
   readonly logger: Logger;
   readonly decode: (value: Uint8Array) => unknown;
+  /** See `state-machine/replica/common/index-offset.ts`. */
+  readonly indexOffset: { readonly value: number };
   readonly isLeader: () => boolean;
 }
 
@@ -91,9 +93,11 @@ export class LocalEventObservers implements LocalEventListener {
     return this.#count > 0 && this.#countByEvent.has(eventPrefix(machine, operation));
   }
 
-  take(key: string, position: EventPosition, value: Uint8Array): void {
+  take(key: string, { index, ordinal }: EventPosition, value: Uint8Array): void {
     const observers = this.#byKey.get(key);
-    if (observers) this.#enqueue({ kind: 'event', to: [...observers], position, value });
+    if (!observers) return;
+    const position = { index: index + this.#options.indexOffset.value, ordinal };
+    this.#enqueue({ kind: 'event', to: [...observers], position, value });
   }
 
   lost(machine: MachineId, operation: OperationId, thrown: unknown): void {
@@ -105,7 +109,12 @@ export class LocalEventObservers implements LocalEventListener {
   skipped(after: number, through: number): void {
     const all = [...this.#byKey.values()].flatMap((observers) => [...observers]);
     if (all.length === 0 || through <= after) return;
-    this.#enqueue({ kind: 'gap', to: all, gap: { kind: 'gap', after, through } });
+    const offset = this.#options.indexOffset.value;
+    this.#enqueue({
+      kind: 'gap',
+      to: all,
+      gap: { kind: 'gap', after: after + offset, through: through + offset },
+    });
   }
 
   /** Removes all listeners. No further ones are accepted. */

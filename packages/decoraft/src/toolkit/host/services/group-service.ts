@@ -263,6 +263,7 @@ export class GroupService implements Service {
       notices: this.#duties.listNotices(node),
       hasPendingUpgrades: this.upgrades.isWaiting(node),
       splitObstacle: node.replica.upgrades.findSplitObstacle(),
+      indexOffset: node.replica.indexOffset.value,
       waiting: this.#host.ports.waits.list(),
       ...this.#duties.describe(node),
     };

@@ -176,7 +176,8 @@ export function assembleGroup(options: GroupOptions): AssembledGroup {
   });
 
   const isLeader = (): boolean => lifecycle.node?.isLeader ?? false;
-  const observers = new LocalEventObservers({ soon, logger, decode: decodeValue, isLeader });
+  const { indexOffset } = replica;
+  const observers = new LocalEventObservers({ soon, logger, decode: decodeValue, indexOffset, isLeader });
   replica.subscriptions.localListener = observers;
   duties.add(createClockDuty(options), { stopped: () => observers.close() });
   const expiry = new HistoryExpiry({

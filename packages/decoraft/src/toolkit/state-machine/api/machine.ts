@@ -67,8 +67,9 @@ export interface CommandContext {
    */
   readonly time: number;
   /**
-   * The log index of the command's entry; for a timer, of the entry at which it fires. Not unique: commands
-   * that a client calls in one turn of its event loop share an entry.
+   * Rises with each entry of the log; for a timer, the entry at which it fires counts. It begins at a large number
+   * that comes from the time, so it also rises across restores and new clusters, and needs a column of 64 bits. Not
+   * unique: commands that a client calls in one turn of its event loop share an entry.
    */
   readonly index: number;
   /** Numbers the commands that run at one entry, from 0. Together with `index`, it identifies the command. */

@@ -79,6 +79,7 @@ import {
 import { type ReplicaSnapshot, SnapshotReader } from './snapshot/snapshot-stream.js';
 import { ProxyCache } from '../fields/proxies/proxy-cache.js';
 import { CursorKey } from './common/cursors.js';
+import { IndexOffset } from './common/index-offset.js';
 import { Sweeps } from '../store/sweep/sweeps.js';
 import { TableStores } from '../store/tables/table-stores.js';
 import { Timers } from './timers/timers.js';
@@ -142,6 +143,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
   readonly tickets: SessionTickets = new SessionTickets(this);
   readonly limits = new AgreedLimits();
   readonly cursorKey = new CursorKey();
+  readonly indexOffset = new IndexOffset();
   readonly sessions: Sessions = new Sessions(this, (user) => this.quotas.mayRun(user, 'releases'));
   readonly timers: Timers = new Timers(this, (machine) => this.messages.takesTimers(machine));
   readonly messages: Messages = new Messages(this);
@@ -168,6 +170,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
     this.tickets.section,
     this.digest.section,
     this.cursorKey.section,
+    this.indexOffset.section,
   ];
 
   // The code that reads and changes it.
@@ -800,7 +803,9 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
 
   *#activate(proposal: UpgradeMachinesProposal, index: number): PausableWork {
     const semanticsBefore = this.semantics;
+    const isFirst = this.machines.activations.semanticsVersion === undefined;
     yield* this.upgrades.activate(proposal, index, this.#time);
+    if (isFirst && this.semantics.founding.offsetsIndexes) this.indexOffset.found(index, this.#time);
     // The old length of a turn has decided which work waits. A restored replica would decide that with the new length.
     if (this.semantics !== semanticsBefore) this.quotas.beginAllTurns();
     this.messages.wakeAll();

@@ -16,6 +16,12 @@ export const VERSION_1 = {
 
   commands: { createRandom },
 
+  /** Whether a new group adds an offset to the indexes that it shows: see `replica/common/index-offset.ts`. */
+  founding: { offsetsIndexes: false },
+
+  /** Whether an import can store collections, messages and the like: see `ImportedWhole`. */
+  imports: { takesWholes: false },
+
   /**
    * The number of due timers per machine that fire at one entry, and of items that ended sessions release there.
    * The leader appends further entries at once for the rest.

@@ -182,8 +182,8 @@ export class InstanceChange implements Running, NotifyingCommand {
 }
 
 function createContext(position: CommandPosition): CommandContext {
-  const { index, ordinal, session, term, time } = position;
+  const { index, indexOffset, ordinal, session, term, time } = position;
   const principal = copyPrincipal(position.principal ?? ANONYMOUS);
   const { random, randomUUID } = position.semantics.commands.createRandom(position.seed, index, ordinal);
-  return { index, ordinal, term, time, session, principal, random, randomUUID };
+  return { index: index + indexOffset, ordinal, term, time, session, principal, random, randomUUID };
 }

@@ -40,6 +40,7 @@ const TRIAL_SEED = new Uint8Array(16);
 
 interface Core extends CommandGroup {
   readonly dispatcher: MachineDispatcher;
+  readonly indexOffset: { readonly value: number };
   readonly options: CommandListeners;
 }
 
@@ -220,6 +221,7 @@ export class CommandRunner {
     const ordinal = this.#core.calls.commandCount++;
     return {
       index,
+      indexOffset: this.#core.indexOffset.value,
       ordinal,
       ordinals,
       term,
@@ -239,7 +241,8 @@ export class CommandRunner {
     const { index, term, time } = this.#entry;
     const { semantics } = this.#core.machines.activations;
     const next = { index: index + 1, semantics, term, time: time + 1, ordinal: 0, ordinals: { next: 0 } };
-    return { ...next, cause: 'client', seed: TRIAL_SEED, session, principal };
+    const indexOffset = this.#core.indexOffset.value;
+    return { ...next, indexOffset, cause: 'client', seed: TRIAL_SEED, session, principal };
   }
 
   /** Runs a command or hook as the call of the current step. Returns its result, or throws its error. */

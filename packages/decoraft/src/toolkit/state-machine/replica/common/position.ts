@@ -6,6 +6,8 @@ import type { CommandCause, Message } from './delivery.js';
 /** The position and identity of one command, which all attempts to run it share. */
 export interface CommandPosition {
   readonly index: number;
+  /** `CommandContext.index` is higher than {@link index} by this: see `index-offset.ts`. */
+  readonly indexOffset: number;
   /** See `CommandContext.ordinal`. */
   readonly ordinal: number;
   readonly term: number;
