@@ -8,6 +8,7 @@ import type { ImportedFields, ImportedPart, ImportedRows, ImportedTimer } from '
 import { decodeImportedData, encodeImportedData, hashImportedPart } from 'decoraft/internal/features/replay';
 import {
   checkItem,
+  createPartialCollectionError,
   type DumpedTable,
   getDumpedVersion,
   type ImportFile,
@@ -19,6 +20,7 @@ import {
   RowReader,
   type Source,
   type Target,
+  type Whole,
 } from './import-file.js';
 
 /** A part ends when it has this many rows or timers, or when their JSON has this length. */
@@ -35,6 +37,8 @@ interface DumpSourceOptions extends Omit<Receiver, 'field'> {
   readonly fields: DumpFile;
   readonly tables: readonly DumpFile[];
   readonly timers: DumpFile | undefined;
+  /** See `ImportedPart.holdsTimers`. */
+  readonly holdsTimers: boolean;
 }
 
 interface Conversion {
@@ -66,7 +70,7 @@ export class DumpSource implements Source {
     this.#options = options;
   }
 
-  async *read(pass: Pass): AsyncGenerator<Item> {
+  async *read(pass: Pass): AsyncGenerator<Item | Whole> {
     const { fields, tables } = this.#options;
     const timers = await this.#readTimers(pass);
     const cursors: Cursor[] = [];
@@ -97,7 +101,7 @@ export class DumpSource implements Source {
     row: Row,
     cursors: readonly Cursor[],
     timers: readonly DumpedTimer[],
-  ): AsyncGenerator<Item> {
+  ): AsyncGenerator<Item | Whole> {
     const target = await pass.open(row.group, this.machine);
     const { migration, readers } = await this.#openConversion(pass, target);
     const item = pass.attempt(
@@ -113,7 +117,9 @@ export class DumpSource implements Source {
     };
 
     const fields = { ...item.data.fields };
-    for (const cursor of cursors.filter(({ field }) => migration?.maps.includes(field))) {
+    for (const cursor of cursors.filter(
+      ({ field }) => target.isCollection ?? migration?.maps.includes(field),
+    )) {
       const map = new Map<unknown, unknown>();
       for await (const { data } of readOwnRows(cursor)) map.set(...data.rows[0]!);
       fields[cursor.field] = map;
@@ -123,6 +129,13 @@ export class DumpSource implements Source {
       () => checkItem({ ...item, data: convertFields(migration, item.key, fields) }).data,
     );
     if (!head) return;
+    if (target.isCollection) {
+      yield this.#joinCollection(row, Object.keys(fields), {
+        ...head,
+        timers: timers.map(({ timer }) => timer),
+      });
+      return;
+    }
 
     const carried = cursors.flatMap((cursor) => {
       const field = migration ? migration.tables.get(cursor.field) : cursor.field;
@@ -132,6 +145,7 @@ export class DumpSource implements Source {
       item,
       head.fields,
       [...head.tables, ...carried].map(({ field }) => field),
+      this.#options.holdsTimers,
     );
     for (const { field, rows } of head.tables)
       for (const entry of rows)
@@ -153,6 +167,16 @@ export class DumpSource implements Source {
       this.timers.push(...chain.addTimer(timer, length));
     }
     if (timers.length > 0) this.timers.push(chain.endTimers());
+  }
+
+  /** @param readFields The fields that the files have had, before any migration. */
+  #joinCollection({ group, place }: Row, readFields: readonly string[], part: ImportedPart): Whole {
+    const { dumped } = this.#options.fields;
+    if (Object.keys(dumped.table.state?.fields ?? {}).some((field) => !readFields.includes(field)))
+      throw createPartialCollectionError(this.machine);
+    const maps = part.tables.map(({ field, rows }) => [field, new Map(rows)]);
+    const whole = { ...part, fields: { ...part.fields, ...Object.fromEntries(maps) }, tables: [] };
+    return { name: this.machine, group, place, dumped, whole };
   }
 
   /** Returns the timers by the address of their instance. */
@@ -256,14 +280,16 @@ type Entry = ImportedRows['rows'][number];
 class PartChain {
   readonly #item: Item;
   readonly #sizes: Map<string, number>;
+  readonly #holdsTimers: boolean;
   /** The content of the open part. */
   #start: Pick<ImportedPart, 'fields' | 'link' | 'owner'>;
   #rows: { readonly field: string; readonly entry: Entry }[] = [];
   #timers: ImportedTimer[] = [];
   #length: number;
 
-  constructor(item: Item, fields: ImportedPart['fields'], tables: readonly string[]) {
+  constructor(item: Item, fields: ImportedPart['fields'], tables: readonly string[], holdsTimers: boolean) {
     this.#item = item;
+    this.#holdsTimers = holdsTimers;
     this.#sizes = new Map(tables.map((field) => [field, 0]));
     this.#start = { fields, owner: item.data.owner };
     this.#length = item.length;
@@ -306,7 +332,8 @@ class PartChain {
     }));
     const part: ImportedPart = { kind: 'part', ...this.#start, tables, sizes, timers: this.#timers };
     const next = isLast ? undefined : hashImportedPart(part);
-    const item = { ...this.#item, length: this.#length, data: { ...part, next } };
+    const hold = this.#holdsTimers && part.timers.length > 0 && ({ holdsTimers: true } as const);
+    const item = { ...this.#item, length: this.#length, data: { ...part, next, ...hold } };
     this.#start = { fields: {}, link: next };
     this.#rows = [];
     this.#timers = [];

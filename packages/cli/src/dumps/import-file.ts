@@ -5,7 +5,9 @@ import {
   type ImportedData,
   type ImportedFields,
   type ImportedRows,
+  type ImportedWhole,
   type ImportOrigin,
+  type ImportTarget,
   isPlainObject,
   parseStateTypes,
   type StateTypes,
@@ -27,9 +29,8 @@ import { type Manifest, readLines } from './folder.js';
 import { adaptCsvCell, adaptValue, findDigits, parseExactJson, tryParseJson } from './foreign-values.js';
 
 /** A machine in one group of the cluster. */
-export interface Target {
+export interface Target extends Omit<ImportTarget, 'definition'> {
   readonly group: string;
-  readonly hasKeys: boolean;
   readonly table: ReturnType<typeof toActivatedOperations>;
 }
 
@@ -46,10 +47,25 @@ export interface Item<Data = ImportedData> {
   readonly origin: ImportOrigin | undefined;
 }
 
+/** A collection, or the rows that one of Decoraft's own tables has for a group. */
+export interface Whole extends Pick<Item, 'place'> {
+  readonly name: string;
+  /** The group of the dump. */
+  readonly group: string;
+  readonly dumped: DumpedTable;
+  readonly whole: ImportedWhole;
+}
+
 /** One reading of all sources: the check, or the import itself. */
 export interface Pass {
   /** @param group The group that the row names. */
   open(group: string, machine: string): Promise<Target>;
+  /** Like {@link open}, also for a machine that takes no data. Returns `undefined` if the group lacks the machine. */
+  find(group: string, machine: string): Promise<Target | undefined>;
+  /** Whether the import has kept an instance that has other data. The check must have made the same call. */
+  isKept(target: Target, key: string): boolean;
+  /** Notes rows that cannot be imported. The reason follows the word "because", and names the remedy. */
+  leaveOut(table: string, reason: string, count?: number): void;
   /** Loads the user's classes, which only an older dump needs. */
   loadProgram(): Promise<Program>;
   /** Returns `undefined` if `work` throws, and reports that as a problem. */
@@ -59,12 +75,14 @@ export interface Pass {
   showProgress(path: string, done: number, total: number): void;
 }
 
-/** The data for one machine. */
+/** The data for one machine, or one of Decoraft's own tables. */
 export interface Source {
   readonly machine: string;
   /** The table or Map that receives the rows. Without it, each row has the fields of an instance. */
   readonly field: string | undefined;
-  read(pass: Pass): AsyncIterable<Item>;
+  read(pass: Pass): AsyncIterable<Item | Whole>;
+  /** Whether the import prints no line if the source has stored nothing. */
+  readonly isSilent?: boolean;
   /** The parts with the timers of the instances that the last {@link read} has found. */
   readonly timers?: readonly Item[];
 }
@@ -126,6 +144,7 @@ export function createFileSource(file: ImportFile, receiver: Receiver): Source {
   async function createReader(pass: Pass, target: Target): Promise<RowReader> {
     const { dumped, format, selected = dumped ? [dumped] : [] } = file;
     const { activated, state } = target.table;
+    if (target.isCollection) throw createPartialCollectionError(machine);
     for (const each of selected) {
       const version = await getDumpedVersion(each, target, pass);
       if (version !== activated.version)
@@ -149,6 +168,13 @@ export function createFileSource(file: ImportFile, receiver: Receiver): Source {
       }
     },
   };
+}
+
+export function createPartialCollectionError(machine: string): UsageError {
+  const problem = `${machine} is a collection, which only takes all its data at once`;
+  return new UsageError(
+    `${problem}; import the folder of a dump that has all its tables, or call its commands`,
+  );
 }
 
 export function checkItem<Checked extends Pick<Item, 'data' | 'key' | 'target'>>(item: Checked): Checked {

@@ -1,10 +1,10 @@
 /** Finds out what the arguments of `decoraft import` are: dumps, some of their files, other files, or a query. */
 import { statSync } from 'node:fs';
 import { TIMERS_TABLE } from 'decoraft/internal/features/dump';
+import { MESSAGES_TABLE, POSITIONS_TABLE } from 'decoraft/internal/protocol';
 import { dirname, parse, relative } from 'pathe';
 import { UsageError } from '../command.js';
 import type { Invocation } from '../history/history-command.js';
-import { formatCount } from '../output.js';
 import { getTablePath, hasManifest, readDumpManifest } from './folder.js';
 import { type DumpFile, DumpSource } from './import-dump.js';
 import {
@@ -14,6 +14,7 @@ import {
   type Receiver,
   type Source,
 } from './import-file.js';
+import { createGroupTableSource, createLeftOutSource, isGroupTable, isLeftOut } from './import-tables.js';
 import { convertFile, runSelect } from './select.js';
 import { resolveArgument } from '../paths.js';
 
@@ -24,6 +25,10 @@ export interface SourcesFlags {
 }
 
 type Context = Invocation<SourcesFlags>;
+
+const OLD_DUMP_NOTICE =
+  'A dump of 1.0.0-rc.5 or earlier has no named subscriptions, no pauses, no idempotency keys of HTTP calls, and no ' +
+  'callers of messages. Pending work runs at once, unless you have paused its machine here.';
 
 const CONVERTED_FORMATS: Record<string, ImportFile['format']> = {
   '.csv': 'csv',
@@ -38,13 +43,15 @@ export async function listSources(context: Context, paths: readonly string[]): P
   if (sql !== undefined) return [await openQuery(context, sql)];
   const sources: Source[] = [];
   const dumped: DumpedTable[] = [];
+  const leftOut: DumpedTable[] = [];
   for (const given of paths) {
     const path = resolveArgument(context.terminal.cwd, given);
     const found = statSync(path, { throwIfNoEntry: false });
     if (found?.isDirectory()) {
       if (into !== undefined)
         throw new UsageError(`--into applies to files, but ${given} is a folder; pass one of its files`);
-      dumped.push(...(await listTables(context, path)));
+      for (const each of await listTables(context, path))
+        (isLeftOut(each.table) ? leftOut : dumped).push(each);
       continue;
     }
     // A pipe could not be read twice.
@@ -56,10 +63,17 @@ export async function listSources(context: Context, paths: readonly string[]): P
         createFileSource(await openFile(context, path), parseReceiver(context, into ?? parse(path).name)),
       );
   }
+  // Pauses and subscriptions must exist before any timer or message runs.
+  const ofGroups = dumped.filter(({ table }) => isGroupTable(table) && table.rowCount > 0);
+  const ofMachines = dumped.filter(({ table }) => !isGroupTable(table));
+  const hasMessages = ofGroups.some(({ table }) => table.machine === MESSAGES_TABLE);
   // The first row of a table would create its entity, which would then refuse its fields.
-  return [...joinTables(context, dumped), ...sources].toSorted(
-    (one, other) => Number(one.field !== undefined) - Number(other.field !== undefined),
-  );
+  return [
+    ...ofGroups.map((each) => createGroupTableSource(toFile(context, each))),
+    ...leftOut.map((each) => createLeftOutSource(toFile(context, each))),
+    ...joinTables(context, ofMachines, hasMessages),
+    ...sources,
+  ].toSorted((one, other) => Number(one.field !== undefined) - Number(other.field !== undefined));
 }
 
 async function openQuery(context: Context, query: string): Promise<Source> {
@@ -95,11 +109,10 @@ function parseReceiver({ options }: Context, name: string): Receiver {
 
 async function listTables({ terminal }: Context, folder: string): Promise<readonly DumpedTable[]> {
   const manifest = await readDumpManifest(folder);
+  const names = [...manifest.tables.map(({ name }) => name), ...manifest.omitted];
+  if (!names.includes(POSITIONS_TABLE)) terminal.print(OLD_DUMP_NOTICE);
   const tables = manifest.tables.filter(({ machine }) => machine !== TIMERS_TABLE);
-  for (const { importObstacle, name, rowCount } of tables)
-    if (importObstacle && rowCount > 0)
-      terminal.print(`${name}: ${formatCount(rowCount, 'row')} left out, because ${importObstacle}.`);
-  return tables.filter(({ importObstacle }) => !importObstacle).map((table) => ({ folder, manifest, table }));
+  return tables.map((table) => ({ folder, manifest, table }));
 }
 
 async function findDumpedTable(path: string): Promise<DumpedTable | undefined> {
@@ -110,13 +123,14 @@ async function findDumpedTable(path: string): Promise<DumpedTable | undefined> {
   return table && { folder, manifest, table };
 }
 
+function toFile({ terminal }: Context, dumped: DumpedTable): DumpFile {
+  const path = getTablePath(dumped.folder, dumped.table.name);
+  return { path, label: `${relative(terminal.cwd, path)}:`, format: 'dump', dumped };
+}
+
 /** The fields of a machine form one source with its tables and timers. */
-function joinTables(context: Context, all: readonly DumpedTable[]): readonly Source[] {
+function joinTables(context: Context, all: readonly DumpedTable[], holdsTimers: boolean): readonly Source[] {
   const { options, terminal } = context;
-  const toFile = (dumped: DumpedTable): DumpFile => {
-    const path = getTablePath(dumped.folder, dumped.table.name);
-    return { path, label: `${relative(terminal.cwd, path)}:`, format: 'dump', dumped };
-  };
   const into = options.into === undefined ? undefined : parseReceiver(context, options.into);
   const heads = into?.field === undefined ? all.filter(({ table }) => table.field === undefined) : [];
   if (heads.map(findTimers).some((timers) => timers?.table.rowCount && !timers.table.columns['id']))
@@ -127,14 +141,15 @@ function joinTables(context: Context, all: readonly DumpedTable[]): readonly Sou
     const { field, machine } = dumped.table;
     const receiver = into ?? { machine, field, keyColumn: options.key };
     if (heads.some((head) => isTableOf(head, dumped))) return [];
-    if (!heads.includes(dumped)) return createFileSource(toFile(dumped), receiver);
-    const tables = all.filter((other) => isTableOf(dumped, other)).map(toFile);
+    if (!heads.includes(dumped)) return createFileSource(toFile(context, dumped), receiver);
+    const tables = all.filter((other) => isTableOf(dumped, other)).map((each) => toFile(context, each));
     const timers = findTimers(dumped);
     return new DumpSource({
       ...receiver,
-      fields: toFile(dumped),
+      fields: toFile(context, dumped),
       tables,
-      timers: timers && toFile(timers),
+      timers: timers && toFile(context, timers),
+      holdsTimers,
     });
   });
 }

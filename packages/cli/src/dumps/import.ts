@@ -6,8 +6,11 @@ import {
   BEGIN_IMPORT,
   IMPORT_DATA,
   IMPORT_NAME,
+  IMPORT_PIECE,
+  type ImportCounts,
   type ImportResult,
   type ImportTarget,
+  MESSAGES_TABLE,
 } from 'decoraft/internal/protocol';
 import { createAddressesOption, parseAddressList, withCluster } from '../cluster/cluster-command.js';
 import { type CliCommand, EXIT, type ExitCode, parseText } from '../command.js';
@@ -26,6 +29,7 @@ const HOW_TO_CONTINUE = 'run the same command again to continue';
 interface ImportFlags extends ImporterFlags, SourcesFlags {
   readonly addresses?: string;
   readonly dryRun?: true;
+  readonly leaveOut?: true;
 }
 
 /** `decoraft import`: stores the rows of dumps, files and queries in entities and tables. */
@@ -33,8 +37,8 @@ export const importCommand: CliCommand<ImportFlags> = {
   define: (command) =>
     command
       .description(
-        'Stores rows as entities, or in tables, without calling a command of yours. It checks the types of all rows ' +
-          'before it stores the first. Rows that are already stored count as done, so after an interruption, ' +
+        'Stores a dump, or rows as entities or in tables, without calling a command of yours. It checks the types of all ' +
+          'rows before it stores the first. Rows that are already stored count as done, so after an interruption, ' +
           `${HOW_TO_CONTINUE}. It needs the role decoraft:admin.\n\n${CREDENTIALS_HELP}`,
       )
       .argument(
@@ -60,6 +64,10 @@ export const importCommand: CliCommand<ImportFlags> = {
         ).conflicts('skipExisting'),
       )
       .option('--skip-existing', 'Keep existing data that differs, without an error.')
+      .option(
+        '--leave-out',
+        'Import a dump without the parts that cannot be carried over, such as runs of workflows.',
+      )
       .option('--dry-run', 'Import into a temporary copy of the cluster, and report the result.')
       .addOption(createAddressesOption())
       .option('--app <module>', `For --dry-run, and to migrate an older dump. ${APP_HELP}`, parseText),
@@ -102,6 +110,13 @@ function toDestination(cluster: Cluster, signal: AbortSignal): ImportDestination
         .group(group)
         .command({ ...call, key: key || undefined, keyMachine: machine }, options) as Promise<ImportResult>;
     },
+    async storePiece(name, piece, data) {
+      const group = cluster.group(name);
+      const call = toCall(IMPORT_PIECE, { ...piece, data: new Secret(data) });
+      const counts = (await group.command(call, options)) as ImportCounts;
+      if (counts.created) await group.root.awaitSettings(options);
+      return counts;
+    },
   };
 }
 
@@ -110,19 +125,31 @@ async function importAll(
   importer: Importer,
   sources: readonly Source[],
 ): Promise<ExitCode> {
-  const { dryRun } = invocation.options;
+  const { dryRun, leaveOut } = invocation.options;
   const { print, printError } = invocation.terminal;
   const { problems } = importer;
   let hasStored = false;
   let isComplete = false;
+  const refuseLeftOut = (lines: readonly string[]): void => {
+    if (lines.length > 0 && !leaveOut)
+      problems.push(...lines, 'To import the rest without these rows, add --leave-out.');
+  };
+  const run = async (store: () => Promise<readonly string[]>): Promise<void> => {
+    if (problems.length > 0) return;
+    hasStored = !dryRun;
+    for (const line of await store()) print(line);
+    const leftOut = importer.takeLeftOut();
+    if (leaveOut) for (const line of leftOut) print(line);
+    refuseLeftOut(leftOut);
+  };
   try {
     for (const source of sources) await importer.check(source);
-    for (const source of sources) {
-      if (problems.length > 0) break;
-      hasStored = !dryRun;
-      for (const line of await importer.store(source)) print(line);
-    }
-    if (problems.length === 0) for (const line of await importer.storeTimers(sources)) print(line);
+    refuseLeftOut(importer.takeLeftOut());
+    // A message may create its receiver, or cancel one of its timers.
+    const messages = sources.filter(({ machine }) => machine === MESSAGES_TABLE);
+    for (const source of sources) if (!messages.includes(source)) await run(() => importer.store(source));
+    await run(() => importer.storeTimers(sources));
+    for (const source of messages) await run(() => importer.store(source));
     isComplete = problems.length === 0;
   } finally {
     for (const problem of problems) printError(problem);

@@ -1,12 +1,13 @@
 /** Reads each source twice: first to check all rows, and then to send them. So a wrong type changes nothing. */
 import { getErrorMessageWithoutCode } from 'decoraft/internal/base';
 import { type ImportDestination, TIMERS_TABLE } from 'decoraft/internal/features/dump';
-import { type ImportedPart, toJson } from 'decoraft/internal/protocol';
+import { type ImportedPart, POSITIONS_TABLE, toJson } from 'decoraft/internal/protocol';
 import { encodeImportedData, toActivatedOperations } from 'decoraft/internal/features/replay';
 import { basename } from 'pathe';
 import type { Invocation } from '../history/history-command.js';
-import { formatNumber } from '../output.js';
-import type { Item, Pass, Source, Target } from './import-file.js';
+import { formatCount, formatNumber } from '../output.js';
+import type { Item, Pass, Source, Target, Whole } from './import-file.js';
+import { sendWhole } from './send-whole.js';
 
 const MAX_PROBLEMS = 20;
 /** Bounds the memory. A later key that occurs twice counts as existing data when it is stored. */
@@ -16,6 +17,8 @@ const WINDOW_ROWS = 500;
 const WINDOW_LENGTH = 2 ** 20;
 /** Errors with these codes concern one row. Any other ends the import. */
 const ROW_ERRORS: readonly unknown[] = ['AlreadyExists', 'InvalidArgument', 'CommandRejected', 'Internal'];
+/** With these codes, a group says that it cannot take one of Decoraft's own tables. */
+const TABLE_REFUSALS: readonly unknown[] = ['NotFound', 'Unimplemented'];
 
 const OUTCOMES = ['created', 'replaced', 'unchanged', 'kept', 'erased since the dump'] as const;
 
@@ -38,9 +41,11 @@ export class Importer {
   readonly #invocation: Invocation<ImporterFlags>;
   readonly #destination: ImportDestination;
   readonly #loadProgram: Pass['loadProgram'];
+  /** The numbers of rows that cannot be imported, by table and reason. */
+  readonly #leftOut = new Map<string, Map<string, number>>();
   /** By group and machine. */
-  readonly #targets = new Map<string, Target>();
-  /** The machines for which a file has only rows, and their instances that have kept other fields. */
+  readonly #targets = new Map<string, Promise<Target>>();
+  /** The machines for which a file has only rows or messages, and their instances that have kept other fields. */
   readonly #keptKeys = new Map<Target, Set<string>>();
   /** The numbers of rows since the last report, by table. */
   readonly #counts = new Map<string, Map<Outcome, number>>();
@@ -59,9 +64,9 @@ export class Importer {
 
   async check(source: Source): Promise<void> {
     const firstPlaces = new Map<string, string>();
-    for await (const { data, key, place, target } of source.read(this.#createPass('checking'))) {
+    for await (const { data, key, place, target } of this.#read(source, { isTrial: true })) {
       if (data.kind === 'part' && data.link !== undefined) continue;
-      if (data.kind === 'rows' && !this.#keptKeys.has(target)) this.#keptKeys.set(target, new Set());
+      if (data.kind === 'rows') this.#getKeptKeys(target);
       const id = `${target.group} ${data.kind === 'rows' ? toJson([key, data.rows[0]![0]]) : key}`;
       const first = firstPlaces.get(id);
       if (first !== undefined)
@@ -72,8 +77,9 @@ export class Importer {
 
   /** Returns a line with the numbers of rows for each table. */
   async store(source: Source): Promise<readonly string[]> {
-    const lines = await this.#storeAll(source.read(this.#createPass('importing')));
-    return lines.length > 0 ? lines : [`${toTableName(source.machine, source.field)}: no rows`];
+    const { field, isSilent, machine } = source;
+    const lines = await this.#storeAll(this.#read(source, { isTrial: false }));
+    return lines.length > 0 || isSilent ? lines : [`${toTableName(machine, field)}: no rows`];
   }
 
   /** Must follow all other data: an overdue timer fires at once, and its messages would create their receivers. */
@@ -81,10 +87,72 @@ export class Importer {
     return this.#storeAll(sources.flatMap(({ timers = [] }) => timers));
   }
 
+  /** Returns a line for each reason why rows were left out since the last call. */
+  takeLeftOut(): readonly string[] {
+    const lines = [...this.#leftOut].flatMap(([table, counts]) =>
+      Array.from(
+        counts,
+        ([reason, count]) => `${table}: ${formatCount(count, 'row')} left out, because ${reason}.`,
+      ),
+    );
+    this.#leftOut.clear();
+    return lines;
+  }
+
+  /** Yields the items of a source, and sends its wholes. */
+  async *#read(source: Source, { isTrial }: { readonly isTrial: boolean }): AsyncGenerator<Item> {
+    for await (const read of source.read(this.#createPass(isTrial ? 'checking' : 'importing'))) {
+      if ('whole' in read) await this.#sendWhole(read, isTrial);
+      else yield read;
+    }
+  }
+
+  async #sendWhole(read: Whole, isTrial: boolean): Promise<void> {
+    const { group = read.group, overwrite: overwrites = false, skipExisting } = this.#invocation.options;
+    const { name, place, whole } = read;
+    try {
+      const counts = await sendWhole(this.#destination, read, { group, isTrial, overwrites });
+      if (name !== POSITIONS_TABLE)
+        for (const [status, count] of Object.entries(counts)) this.#count(name, status as Outcome, count);
+      if (!counts.kept || skipExisting) return;
+      const remedy = Array.isArray(whole) ? 'delete them in the cluster,' : 'add --overwrite,';
+      const problem = Array.isArray(whole) ? `${name} has rows that exist` : `${name} already exists`;
+      this.#addProblem(place, `${problem} with other data; ${remedy} or add --skip-existing`);
+    } catch (thrown) {
+      const { code } = Object(thrown);
+      const reason = getErrorMessageWithoutCode(thrown);
+      if (Array.isArray(whole) && TABLE_REFUSALS.includes(code)) this.#leaveOut(name, reason, whole.length);
+      else if (ROW_ERRORS.includes(code)) this.#addProblem(place, reason);
+      else throw thrown;
+    }
+  }
+
+  #leaveOut(table: string, reason: string, count = 1): void {
+    const counts = this.#leftOut.get(table) ?? new Map<string, number>();
+    this.#leftOut.set(table, counts.set(reason, (counts.get(reason) ?? 0) + count));
+  }
+
+  /** From the first call on, the import remembers the kept instances of this machine. */
+  #getKeptKeys(target: Target): ReadonlySet<string> {
+    if (!this.#keptKeys.has(target)) this.#keptKeys.set(target, new Set());
+    return this.#keptKeys.get(target)!;
+  }
+
   #createPass(step: string): Pass {
     const { options, showProgress, signal } = this.#invocation;
     return {
-      open: (group, machine) => this.#open(options.group ?? group, machine),
+      open: async (group, machine) => {
+        const target = await this.#open(options.group ?? group, machine);
+        if (target.obstacle === undefined) return target;
+        throw new Error(`${machine} takes no import, because ${target.obstacle}; call its commands`);
+      },
+      find: (group, machine) =>
+        this.#open(options.group ?? group, machine).catch((thrown: unknown) => {
+          if (Object(thrown).code !== 'NotFound') throw thrown;
+          return undefined;
+        }),
+      isKept: (target, key) => this.#getKeptKeys(target).has(key),
+      leaveOut: (table, reason, count) => this.#leaveOut(table, reason, count),
       loadProgram: this.#loadProgram,
       attempt: (place, work) => {
         try {
@@ -102,12 +170,13 @@ export class Importer {
     };
   }
 
-  async #open(group: string, machine: string): Promise<Target> {
+  #open(group: string, machine: string): Promise<Target> {
     const id = `${group} ${machine}`;
-    if (!this.#targets.has(id)) {
-      const { definition, hasKeys } = await this.#destination.begin(group, machine);
-      this.#targets.set(id, { group, hasKeys, table: toActivatedOperations(definition) });
-    }
+    const begin = async (): Promise<Target> => {
+      const { definition, ...rest } = await this.#destination.begin(group, machine);
+      return { ...rest, group, table: toActivatedOperations(definition) };
+    };
+    if (!this.#targets.has(id)) this.#targets.set(id, begin());
     return this.#targets.get(id)!;
   }
 

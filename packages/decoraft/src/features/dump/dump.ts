@@ -2,18 +2,22 @@ import { afterEventLoopTurn, getErrorMessageWithoutCode, rethrowFault } from '..
 import {
   type Call,
   DEFAULT_GROUP,
+  type DumpedMessage,
   findRowsSchema,
   type ImportedTimer,
   isChildGroup,
   isWorkflow,
   type MachineId,
+  MESSAGE_ROW,
+  type MessageError,
+  MESSAGES_TABLE,
   parseSchema,
   parseStateTypes,
 } from '../../toolkit/protocol/index.js';
 import { decodeValue } from '../../toolkit/rpc/index.js';
 import {
   decodeState,
-  findWriteObstacle,
+  findImportObstacle,
   getFields,
   type InstanceData,
   type Message,
@@ -41,13 +45,12 @@ const MAX_UNWRITTEN_STEPS = 1_000;
 const MAX_WARNINGS = 20;
 const MAX_DATE_MS = 8.64e15;
 
-const toLayout = (type: string): Layout => new Layout(new DeclaredType([parseSchema(type)]));
-const CALL = 'machine: string; key?: string; command: string; args: unknown[]';
+/** Returns the columns of one of Decoraft's own tables, whose rows have this type. */
+export const toLayout = (type: string): Layout => new Layout(new DeclaredType([parseSchema(type)]));
 export const TIMERS_TABLE = '_timers';
 export const TIMERS = toLayout(
-  `{ ${CALL}; due: Date; id: number; principal?: { id: string; roles: string[] } }`,
+  '{ machine: string; key?: string; command: string; args: unknown[]; due: Date; id: number; principal?: { id: string; roles: string[] } }',
 );
-const MESSAGES = toLayout(`{ ${CALL}; state: string; sender: string; sent: Date; error?: string }`);
 const RUNS = toLayout(
   '{ state?: string; started?: Date; ended?: Date; args?: unknown[]; status?: unknown; steps?: unknown[]; signals?: unknown[]; fields: unknown }',
 );
@@ -106,13 +109,12 @@ class Dumper {
   #visitedCount = 0;
 
   constructor(copy: ClusterCopy, options: DumpOptions) {
-    const importObstacle = 'only a restore brings messages back';
     this.#copy = copy;
     this.#options = options;
     this.#timers = this.#tables.open({ machine: TIMERS_TABLE, hasKeys: false, layout: TIMERS });
     this.#hasAllTimers = options.selects(this.#timers.description);
     if (this.#hasAllTimers) this.#selected.add(this.#timers);
-    this.#messages = this.#open({ machine: '_messages', hasKeys: false, layout: MESSAGES, importObstacle });
+    this.#messages = this.#openGroupTable(MESSAGES_TABLE, MESSAGE_ROW);
   }
 
   async run(): Promise<DumpResult> {
@@ -157,11 +159,15 @@ class Dumper {
       for (const timer of waiting) this.#addTimer({ group }, { ...timer, machine });
     for (const { id, message } of replica.messages.listLetters()) {
       const { key, timeMs: dueMs, timer } = message;
-      const error = messages.state.deadLetters.get(id)?.error?.message;
+      const error = messages.state.deadLetters.get(id)?.error;
       // A timer that is due may still wait in a mailbox.
       if (timer !== undefined && error === undefined)
         this.#addTimer({ group, key }, { ...message, id: timer, dueMs });
       else this.#addMessage(group, message, error);
+    }
+    for (const own of replica.features.groupTables.values()) {
+      const table = this.#openGroupTable(own.name, own.rowType);
+      for (const row of (table && own.list?.()) ?? []) table!.add({ group }, row, this.#createWriter());
     }
   }
 
@@ -182,7 +188,7 @@ class Dumper {
       hasKeys,
       version: machine.version,
       state: table.state,
-      importObstacle: findWriteObstacle(machine),
+      importObstacle: findImportObstacle(machine),
     };
     const maps = listGrowingMaps(machine);
     const ofFields = schemas ? Layout.ofFields(schemas, maps) : new Layout(UNDECLARED);
@@ -193,6 +199,10 @@ class Dumper {
       return [field, this.#open({ ...request, field, layout })] as const;
     });
     return { replica, group, machine, fields, maps, rows: new Map(rows) };
+  }
+
+  #openGroupTable(name: string, rowType: string): DumpTable | undefined {
+    return this.#open({ machine: name, rowType, hasKeys: false, layout: toLayout(rowType) });
   }
 
   #open(request: TableRequest): DumpTable | undefined {
@@ -320,10 +330,18 @@ class Dumper {
   }
 
   /** @param error Set for a dead letter. */
-  #addMessage(group: string, message: Message, error?: string): void {
-    const { key, sender, timeMs } = message;
-    const state = error === undefined ? 'pending' : 'failed';
-    const row = { ...this.#describeCall(message, key), state, sender, sent: new Date(timeMs), error };
+  #addMessage(group: string, message: Message, error?: MessageError): void {
+    const { isGuarded, key, principal, sender, timeMs } = message;
+    const row: DumpedMessage = {
+      ...this.#describeCall(message, key),
+      state: error ? 'failed' : 'pending',
+      sender,
+      sent: new Date(timeMs),
+      error: error?.message,
+      code: error?.code,
+      principal,
+      isGuarded: isGuarded || undefined,
+    };
     this.#messages?.add({ group }, row, this.#createWriter());
   }
 

@@ -6,7 +6,7 @@
  * Only outdated records and rows run code of those classes.
  *
  * - `cluster-copy.ts` opens one consistent moment of all groups.
- * - `dump.ts` visits its machines, timers and messages.
+ * - `dump.ts` visits its machines, timers and messages, and the `GroupTable`s of its features.
  * - `tables.ts` collects their lines, `layout.ts` spreads a value over columns, and `values.ts` converts it to JSON.
  * - `rehearsal.ts` is the dry run of an import, on such a copy.
  * - `migration.ts` converts the data of an older version, for an import.
@@ -16,7 +16,7 @@
  * Builds on `placement`, `replay` and `split`.
  */
 export { ClusterCopy, type CopyOptions } from './cluster-copy.js';
-export { dump, type DumpOptions, type DumpResult, TIMERS, TIMERS_TABLE } from './dump.js';
+export { dump, type DumpOptions, type DumpResult, TIMERS, TIMERS_TABLE, toLayout } from './dump.js';
 export { type Cells, COLUMN, getColumnType, Layout, readCell, type ReadValue } from './layout.js';
 export { ImportMigration, type MigrationOptions } from './migration.js';
 export { type ImportDestination, ImportRehearsal } from './rehearsal.js';

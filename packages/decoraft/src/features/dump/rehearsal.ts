@@ -3,7 +3,10 @@ import {
   BEGIN_IMPORT,
   IMPORT_DATA,
   IMPORT_MACHINE,
+  IMPORT_PIECE,
+  type ImportCounts,
   type ImportOrigin,
+  type ImportPiece,
   type ImportResult,
   type ImportTarget,
   machineId,
@@ -31,6 +34,8 @@ export interface ImportDestination {
   /** Must precede the first request for that machine and group. See `BEGIN_IMPORT`. */
   begin(group: string, machine: string): Promise<ImportTarget>;
   store(request: ImportRequest): Promise<ImportResult>;
+  /** `data` is the text of that property. Resolves when all parts of a split group have the result. */
+  storePiece(group: string, piece: Omit<ImportPiece, 'data'>, data: string): Promise<ImportCounts>;
   /** Must be awaited after about a thousand requests. */
   drain?(): Promise<void>;
 }
@@ -46,11 +51,7 @@ export class ImportRehearsal implements ImportDestination {
   }
 
   async begin(group: string, name: string): Promise<ImportTarget> {
-    const parts = this.#parts.get(group) ?? [];
-    this.#parts.set(group, parts);
-    if (parts.length === 0) for await (const part of this.#copy.openParts(group)) parts.push(part);
-    if (parts.length === 0)
-      throw new DecoraftError('Unimplemented', `the cluster has no group ${group}; create it first`);
+    const parts = await this.#openParts(group);
     for (const { replica } of parts) {
       // As in the cluster, this may be the first use of the machine.
       const all = replica.upgrades.createFirstProposal();
@@ -87,6 +88,11 @@ export class ImportRehearsal implements ImportDestination {
     ]) as ImportResult;
   }
 
+  async storePiece(group: string, piece: Omit<ImportPiece, 'data'>, data: string): Promise<ImportCounts> {
+    const [root] = await this.#openParts(group);
+    return run(root!.replica, IMPORT_PIECE, [{ ...piece, data: new Secret(data) }]) as ImportCounts;
+  }
+
   async drain(): Promise<void> {
     for (const { replica } of [...this.#parts.values()].flat()) {
       // The end of an entry passes the changed rows to the disk.
@@ -98,6 +104,14 @@ export class ImportRehearsal implements ImportDestination {
 
   async close(): Promise<void> {
     for (const part of [...this.#parts.values()].flat()) await part.close();
+  }
+
+  async #openParts(group: string): Promise<readonly Replay[]> {
+    const parts = this.#parts.get(group) ?? [];
+    this.#parts.set(group, parts);
+    if (parts.length === 0) for await (const part of this.#copy.openParts(group)) parts.push(part);
+    if (parts.length > 0) return parts;
+    throw new DecoraftError('Unimplemented', `the cluster has no group ${group}; create it first`);
   }
 }
 

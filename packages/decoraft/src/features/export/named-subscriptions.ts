@@ -44,6 +44,7 @@ import type { ActivatedOperations } from '../../toolkit/state-machine/replica/ma
 import type { RegisteredMachine } from '../../toolkit/state-machine/replica/machines/registration.js';
 import type { ReplicaCore } from '../../toolkit/state-machine/replica/replica-core.js';
 import type {
+  GroupTable,
   NamedTopics,
   ReplicaFeature,
   SystemCalls,
@@ -51,6 +52,7 @@ import type {
 import { ShortageError } from '../../toolkit/state-machine/replica/common/shortage.js';
 import { NamedCalls, SubscriptionsMachine } from './named-calls.js';
 import { createNamedSection } from './named-section.js';
+import { createNamedTable } from './named-table.js';
 import { getTopicKey, NamedTopic, type PendingLimits, readPosition } from './named-topic.js';
 import type { Semantics } from '../../toolkit/state-machine/semantics/versions.js';
 
@@ -66,6 +68,7 @@ export class NamedSubscriptions implements ReplicaFeature, NamedTopics, EventSin
     () => this.all,
     (topics) => this.#replaceAll(topics),
   );
+  readonly groupTables: readonly GroupTable[];
   readonly events: EventSink = this;
   readonly topics: SinkTopics = this;
   readonly machine = SUBSCRIPTIONS_MACHINE;
@@ -79,6 +82,13 @@ export class NamedSubscriptions implements ReplicaFeature, NamedTopics, EventSin
   constructor(core: ReplicaCore) {
     this.#core = core;
     this.calls = new NamedCalls(core, this);
+    this.groupTables = [
+      createNamedTable(
+        core,
+        () => this.all,
+        (topics) => this.#replaceAll(topics),
+      ),
+    ];
     core.register(SUBSCRIPTIONS_NAME, new SubscriptionsMachine());
   }
 

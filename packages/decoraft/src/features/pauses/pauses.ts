@@ -1,8 +1,17 @@
 import { compareText, DecoraftError } from '../../toolkit/base/index.js';
-import { canonicalEncode, type MachineDefinition, type MachineId } from '../../toolkit/protocol/index.js';
+import {
+  canonicalEncode,
+  type ImportStatus,
+  type MachineDefinition,
+  type MachineId,
+} from '../../toolkit/protocol/index.js';
 import { createSection } from '../../toolkit/state-machine/replica/common/sections.js';
 import type { ReplicaCore } from '../../toolkit/state-machine/replica/replica-core.js';
-import type { EntryHandlers, ReplicaFeature } from '../../toolkit/state-machine/replica/registry/seams.js';
+import type {
+  EntryHandlers,
+  GroupTable,
+  ReplicaFeature,
+} from '../../toolkit/state-machine/replica/registry/seams.js';
 import type { ReplicaSnapshotHeader } from '../../toolkit/state-machine/replica/snapshot/replica-snapshot.js';
 
 const SECTION = 'pauses.state';
@@ -30,6 +39,10 @@ interface SavedPauses {
   readonly paused: readonly MachineId[];
 }
 
+interface PausedMachine {
+  readonly machine: string;
+}
+
 const NO_ORDER: PauseOrder = { epoch: '', machines: [] };
 
 export class Pauses implements ReplicaFeature {
@@ -47,6 +60,14 @@ export class Pauses implements ReplicaFeature {
       this.#replace(paused);
     },
   });
+  readonly groupTables: readonly GroupTable<PausedMachine>[] = [
+    {
+      name: '_pauses',
+      rowType: '{ machine: string }',
+      list: () => (this.#core.features.ownership.isChild ? [] : this.names.map((machine) => ({ machine }))),
+      adopt: (rows) => this.#import(rows),
+    },
+  ];
   /** Receives each new order while its entry is applied. */
   onOrder: ((order: PauseOrder) => void) | undefined;
   readonly #core: ReplicaCore;
@@ -116,6 +137,14 @@ export class Pauses implements ReplicaFeature {
     this.adopt({ epoch: this.#order.epoch, machines: isPaused ? [...others, ...selected] : others });
     this.update();
     return this.#core.codec.encode(this.names);
+  }
+
+  #import(rows: readonly PausedMachine[]): readonly ImportStatus[] {
+    const ids = rows.flatMap(({ machine }) => this.#select(machine));
+    const { epoch, machines } = this.#order;
+    this.adopt({ epoch, machines: [...new Set([...machines, ...ids])] });
+    this.update();
+    return ids.map((id) => (machines.includes(id) ? 'unchanged' : 'created'));
   }
 
   #select(name: string | undefined): readonly MachineId[] {

@@ -67,7 +67,9 @@ export {
   copyGraph,
   decodeImportedData,
   encodeImportedData,
+  encodeState,
   hashImportedPart,
+  readImportedCall,
   toActivatedOperations,
 } from '../../toolkit/state-machine/index.js';
 export { openRepeater, type Repeater, type RestoredErasures, type ToolParts } from './tools.js';

@@ -2,11 +2,12 @@
  * The calls of `decoraft import`. Like those in `operator-calls.ts`, they are commands of a machine that has no state.
  * Everything in this file is part of the log's format.
  */
-import type { LoggedPrincipal } from '../base/index.js';
+import type { LoggedPrincipal, Secret } from '../base/index.js';
 import { machineId, type TimerId } from './ids.js';
 import { declare } from './operator-calls.js';
 import type { MachineDefinition } from './group-settings.js';
 import type { Schema } from './schema.js';
+import { parseSchema } from './table-text.js';
 
 export const IMPORT_NAME = 'decoraft.import';
 export const IMPORT_MACHINE = /* @__PURE__ */ machineId(IMPORT_NAME);
@@ -44,8 +45,32 @@ export const IMPORT_DATA = /* @__PURE__ */ declare('store', {
  */
 export const SKIP_ERASED = /* @__PURE__ */ declare('skipErased', { machine: { kind: 'string' } });
 
+/** Sends a piece of an {@link ImportedWhole}. Its one argument is an {@link ImportPiece}. Returns {@link ImportCounts}. */
+export const IMPORT_PIECE = /* @__PURE__ */ declare('piece', {
+  piece: /* @__PURE__ */ parseSchema(
+    '{ name: string; source: string; dumpedMs: number; overwrites: boolean; isTrial: boolean; size: number; offset: number; data: Secret }',
+  ),
+});
+
+/** A group keeps each {@link ImportedWhole} in memory until its last piece. */
+export const MAX_WHOLE_BYTES = 2 ** 30;
+
+/** The tables of a dump that belong to a group, and to none of its machines. Features add further ones. */
+export const MESSAGES_TABLE = '_messages';
+export const POSITIONS_TABLE = '_positions';
+
+/** The type of {@link DumpedMessage}. */
+export const MESSAGE_ROW =
+  '{ machine: string; key?: string; command: string; args: unknown[]; ' +
+  "state: 'pending' | 'failed'; sender: string; sent: Date; error?: string; code?: string; " +
+  'principal?: { id: string; roles: string[] }; isGuarded?: boolean }';
+
 export interface ImportTarget {
   readonly hasKeys: boolean;
+  /** Set for a machine that only takes an {@link ImportedWhole}. */
+  readonly isCollection?: true;
+  /** The reason why the machine takes no data at all. */
+  readonly obstacle?: string;
   readonly definition: MachineDefinition;
 }
 
@@ -94,16 +119,58 @@ export interface ImportedPart {
   /** The number of rows of each table in all parts. Set in the last part before the timers. */
   readonly sizes?: ReadonlyMap<string, number> | undefined;
   readonly timers: readonly ImportedTimer[];
+  /** Stops the timers of the machine until the session ends, so that their messages follow those of the dump. */
+  readonly holdsTimers?: true | undefined;
 }
 
-export interface ImportedTimer {
-  /** Stays the same, because fields and rows may store it. */
-  readonly id: TimerId;
-  readonly dueMs: number;
+/** The call of a timer or message. */
+export interface ImportedCall {
   readonly command: string;
   /** Without the key of an entity. */
   readonly args: readonly unknown[];
   readonly principal?: LoggedPrincipal | undefined;
+}
+
+export interface ImportedTimer extends ImportedCall {
+  /** Stays the same, because fields and rows may store it. */
+  readonly id: TimerId;
+  readonly dueMs: number;
+}
+
+/** A pending message or a dead letter. The dumps of 1.0.0-rc.5 and earlier lack its code and its caller. */
+export interface DumpedMessage extends ImportedCall {
+  readonly machine: string;
+  /** Missing for a single machine, and for the range of a `sendEach`. */
+  readonly key?: string | undefined;
+  readonly state: 'pending' | 'failed';
+  /** See `Message.sender`. */
+  readonly sender: string;
+  readonly sent: Date;
+  readonly error?: string | undefined;
+  readonly code?: string | undefined;
+  readonly isGuarded?: boolean | undefined;
+}
+
+/**
+ * Data that a group stores at once, whatever its size: the rows of a `GroupTable`, or a collection. The part of a
+ * collection has all its Maps as fields.
+ */
+export type ImportedWhole = readonly unknown[] | ImportedPart;
+
+export interface ImportPiece {
+  /** The table or the machine that receives the whole. */
+  readonly name: string;
+  /** With `name` and `dumpedMs`, it identifies the whole in a repeated import. */
+  readonly source: string;
+  readonly dumpedMs: number;
+  readonly overwrites: boolean;
+  /** Whether the group only checks the whole. */
+  readonly isTrial: boolean;
+  /** The bytes of the whole, encoded like a state, and the position of this piece in them. */
+  readonly size: number;
+  readonly offset: number;
+  /** One character for each byte. */
+  readonly data: Secret;
 }
 
 export type ImportedData = ImportedFields | ImportedRows | ImportedPart;
@@ -113,3 +180,6 @@ export type ImportStatus = 'created' | 'replaced' | 'unchanged' | 'kept';
 
 /** One status for each of {@link ImportedRows}, or else one. `erased`: an erasure since the dump forbids the data. */
 export type ImportResult = readonly ImportStatus[] | 'erased';
+
+/** The number of rows with each status. Empty before the last piece. */
+export type ImportCounts = Partial<Record<ImportStatus, number>>;

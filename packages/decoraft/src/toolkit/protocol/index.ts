@@ -264,6 +264,7 @@ export {
   type EventContracts,
   formatPosition,
   getShownPosition,
+  parsePosition,
   MAX_NAMED_SUBSCRIPTIONS,
   type NamedSelection,
   type NamedSubscriptionRecord,

@@ -137,6 +137,13 @@ export function formatPosition({ index, ordinal }: EventPosition): string {
   return `${String(index).padStart(16, '0')}-${String(ordinal).padStart(10, '0')}`;
 }
 
+/** Reverses {@link formatPosition}. @throws DecoraftError `InvalidArgument` */
+export function parsePosition(text: string): EventPosition {
+  if (!/^\d{16}-\d{10}$/.test(text))
+    throw new DecoraftError('InvalidArgument', `${JSON.stringify(text)} is not the position of an event`);
+  return { index: Number(text.slice(0, 16)), ordinal: Number(text.slice(17)) };
+}
+
 /** @throws DecoraftError `InvalidArgument` */
 export function checkNamedSelection([name, , events]: NamedSelection): void {
   if (typeof name !== 'string' || !NAME.test(name)) {

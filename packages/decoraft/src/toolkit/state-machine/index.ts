@@ -177,11 +177,12 @@ export {
   decodeImportedData,
   encodeImportedData,
   hashImportedPart,
+  readImportedCall,
 } from './features/operator/imported-data.js';
 export { type InstanceData, readEntityData } from './store/entities/read-record.js';
 export { migrateFields } from './replica/machines/migration.js';
 export { listConversions, type MigrationStep } from './replica/machines/row-migration.js';
-export { findWriteObstacle } from './features/operator/intervention.js';
+export { findImportObstacle } from './features/operator/intervention.js';
 export { decodeState } from './fields/decoder.js';
 export { encodeState } from './fields/encoder.js';
 export { getFields } from './fields/machine-state.js';

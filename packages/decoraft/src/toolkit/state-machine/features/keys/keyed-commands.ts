@@ -15,7 +15,14 @@ import type { CommandPosition } from '../../replica/common/position.js';
 import { SUSPENDED, toErrorOutcome } from '../../replica/common/entry-result.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
-import type { CheckContext, ReplicaFeature, Holder, SystemCalls } from '../../replica/registry/seams.js';
+import type {
+  CheckContext,
+  GroupTable,
+  ReplicaFeature,
+  Holder,
+  SystemCalls,
+} from '../../replica/registry/seams.js';
+import { createKeysTable } from './keys-table.js';
 import { KeptKeys, MAX_TRIVIAL_RESULT_BYTES } from './idempotency-keys.js';
 
 /** Runs the commands that have an idempotency key. */
@@ -32,12 +39,14 @@ export class KeyedCommands implements ReplicaFeature {
     getTotal: (holding) => (holding === 'keyBytes' ? this.state.userBytes : 0),
     listUsers: () => this.state.listOwners(),
   };
+  readonly groupTables: readonly GroupTable[];
   readonly #core: ReplicaCore;
   /** The position of a suspended command. It has made room, and must not remove further keys when it starts again. */
   #suspended: CommandPosition | undefined;
 
   constructor(core: ReplicaCore) {
     this.#core = core;
+    this.groupTables = [createKeysTable(core, this.state, (change) => this.change(change))];
     core.register(KEYS_NAME, this.state);
   }
 

@@ -1,5 +1,5 @@
 /** Compares imported data with an instance, and assigns it. Runs as the method of a command. */
-import { areEqualBytes, ByteReader, ByteWriter, DecoraftError, rethrowFault } from '../../../base/index.js';
+import { DecoraftError } from '../../../base/index.js';
 import {
   type ImportedData,
   type ImportedFields,
@@ -7,8 +7,6 @@ import {
   type ImportedRows,
   type ImportedTimer,
   type ImportStatus,
-  readPrincipal,
-  writePrincipal,
 } from '../../../protocol/index.js';
 import type { ValueCodec } from '../../api/machine.js';
 import type { EditedInstance } from '../../replica/execution/invocation.js';
@@ -16,9 +14,8 @@ import type { ActivatedOperations } from '../../replica/machines/machine-version
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import type { Timer, TimerStore } from '../../replica/timers/timers.js';
 import { decodeState } from '../../fields/decoder.js';
-import { encodeState } from '../../fields/encoder.js';
 import { copyGraph } from '../../fields/object-graph.js';
-import { readTimerCall } from './imported-data.js';
+import { areEqualValues, toTimer } from './imported-data.js';
 
 type Fields = ImportedFields['fields'];
 
@@ -44,6 +41,8 @@ interface WriteContext extends FoundInstance {
 export interface Bookkeeping {
   readonly awaitedLink: string | undefined;
   readonly replacesTimers: boolean;
+  /** See `ImportedPart.holdsTimers`. */
+  readonly holdsTimers?: boolean | undefined;
   readonly timers: readonly Omit<Timer, 'machine'>[];
 }
 
@@ -123,11 +122,12 @@ export class ImportWriter {
     return 'created';
   }
 
-  #storePart({ link, next, tables, timers }: ImportedPart): void {
+  #storePart({ holdsTimers, link, next, tables, timers }: ImportedPart): void {
     for (const rows of tables) this.#writeRows(rows);
     this.bookkeeping = {
       awaitedLink: next,
       replacesTimers: link === undefined,
+      holdsTimers,
       timers: this.#createTimers(timers),
     };
   }
@@ -137,24 +137,14 @@ export class ImportWriter {
     const { id: machine, key } = this.#machine;
     const ids = new Set<number>();
     return imported.map((timer) => {
-      const { dueMs, id } = timer;
+      const { id } = timer;
       // The dumped cluster has accepted these timers, so they may use the room above the limit.
       const shortage = timers.findShortage(ids.size, 'timer');
       if (shortage) throw new DecoraftError('InvalidArgument', shortage.message);
       if (ids.has(id) || timers.find(machine, id))
         throw new DecoraftError('AlreadyExists', `two timers have the ID ${id}; remove one`);
       ids.add(id);
-      const { args, operation } = readTimerCall(table, key, timer);
-      // The principal must equal the one that another replica reads from a snapshot.
-      const stored = timer.principal && writePrincipal(new ByteWriter(), timer.principal).finish();
-      const principal = stored && readPrincipal(new ByteReader(stored));
-      return {
-        id,
-        dueMs,
-        operation,
-        args: new Uint8Array(codec.encode(args)),
-        ...(principal && { principal }),
-      };
+      return toTimer(codec, table, key, timer);
     });
   }
 
@@ -179,17 +169,9 @@ export class ImportWriter {
     return this.#hasFields(fields, decodeState(this.#machine.initial) as Fields);
   }
 
-  /** Ignores which objects are frozen or shared, unless a value is too deep or too large to be sent. */
   #areEqual(stored: unknown, given: unknown): boolean {
-    const { codec } = this.#context;
     // The encoders cannot read the proxies of the undo log.
-    const copy = copyGraph(stored);
-    try {
-      return areEqualBytes(codec.encode(copy), codec.encode(given));
-    } catch (thrown) {
-      rethrowFault(thrown);
-      return areEqualBytes(encodeState(copy, 'the stored value'), encodeState(given, 'the imported value'));
-    }
+    return areEqualValues(this.#context.codec, copyGraph(stored), given);
   }
 
   #getRows(field: string): Rows {

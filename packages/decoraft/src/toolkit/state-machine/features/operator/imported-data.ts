@@ -1,10 +1,20 @@
 /** Encodes and checks the data of an import. The command line checks all of it first, and each replica again. */
-import { bytesToKey, DecoraftError, keyToBytes } from '../../../base/index.js';
+import {
+  areEqualBytes,
+  ByteReader,
+  bytesToKey,
+  ByteWriter,
+  DecoraftError,
+  keyToBytes,
+  type LoggedPrincipal,
+  rethrowFault,
+} from '../../../base/index.js';
 import {
   checkArguments,
   checkStoredValue,
   findRowsSchema,
   findTableSchema,
+  type ImportedCall,
   type ImportedData,
   type ImportedFields,
   type ImportedPart,
@@ -13,15 +23,25 @@ import {
   operationId,
   parseSchema,
   parseStateTypes,
+  readPrincipal,
   type StateSchemas,
+  type TimerId,
+  writePrincipal,
 } from '../../../protocol/index.js';
 import { hashUtf8 } from '../../../rows/index.js';
+import type { ValueCodec } from '../../api/machine.js';
 import type { ActivatedOperations } from '../../replica/machines/machine-versions.js';
+import type { Timer } from '../../replica/timers/timers.js';
 import { decodeState } from '../../fields/decoder.js';
 import { encodeState } from '../../fields/encoder.js';
 
 /** Leaves room for the later timers of the instance. */
-export const MAX_TIMER_ID = 2 ** 52;
+const MAX_TIMER_ID = 2 ** 52;
+/**
+ * Imported values may contain the IDs of timers of any cluster, and nothing tells them from other numbers. So the next
+ * ID of an imported instance is the time in microseconds, which is above all IDs that were issued before.
+ */
+const TIMER_IDS_PER_MS = 1_000;
 
 const TIMER = /* @__PURE__ */ parseSchema(
   '{ dueMs: number; command: string; args: unknown[]; principal?: { id: string; roles: string[] } }',
@@ -58,24 +78,72 @@ export function checkImportedData(
     );
 }
 
-/** Returns the command of a timer, and all its arguments. Throws like {@link checkImportedData}. */
-export function readTimerCall(
-  { name, operations, types }: ActivatedOperations,
+/** Throws like {@link checkImportedData}. */
+export function toTimer(
+  codec: ValueCodec,
+  table: ActivatedOperations,
   key: string | undefined,
   timer: ImportedTimer,
-): { readonly operation: OperationId; readonly args: readonly unknown[] } {
+): Omit<Timer, 'machine'> {
+  const { dueMs, id } = timer;
+  const { args, operation } = readTimerCall(table, key, timer);
+  const principal = copyLoggedPrincipal(timer.principal);
+  return { id, dueMs, operation, args: new Uint8Array(codec.encode(args)), ...(principal && { principal }) };
+}
+
+/** Returns the ID for the first timer that an instance schedules after its import. */
+export function getNextTimerId(imported: readonly Pick<Timer, 'id'>[], timeMs: number): TimerId {
+  const unusedId = Math.min(Math.ceil(timeMs * TIMER_IDS_PER_MS), MAX_TIMER_ID);
+  return imported.reduce((highest, { id }) => Math.max(highest, id + 1), unusedId) as TimerId;
+}
+
+/** Returns the principal as another replica would read it from a snapshot. */
+export function copyLoggedPrincipal(principal: LoggedPrincipal | undefined): LoggedPrincipal | undefined {
+  return principal && readPrincipal(new ByteReader(writePrincipal(new ByteWriter(), principal).finish()));
+}
+
+/** Ignores which objects are frozen or shared, unless a value is too deep or too large to be sent. */
+export function areEqualValues(codec: ValueCodec, stored: unknown, given: unknown): boolean {
+  try {
+    return areEqualBytes(codec.encode(stored), codec.encode(given));
+  } catch (thrown) {
+    rethrowFault(thrown);
+    return areEqualBytes(encodeState(stored, 'the stored value'), encodeState(given, 'the imported value'));
+  }
+}
+
+interface CheckedCall {
+  readonly operation: OperationId;
+  /** With the key of an entity. */
+  readonly args: readonly unknown[];
+}
+
+function readTimerCall(
+  table: ActivatedOperations,
+  key: string | undefined,
+  timer: ImportedTimer,
+): CheckedCall {
   checkStoredValue(TIMER, {}, timer, 'the timer');
-  const { command, dueMs, id } = timer;
+  const { dueMs, id } = timer;
   if (!Number.isInteger(id) || id < 1 || id > MAX_TIMER_ID || !Number.isFinite(dueMs) || dueMs < 0)
     throw new DecoraftError(
       'InvalidArgument',
       `a timer needs a positive whole ID and a time since 1970, got ${id} and ${dueMs} ms`,
     );
+  return readImportedCall(table, key, timer);
+}
+
+/** Throws like {@link checkImportedData}. */
+export function readImportedCall(
+  { name, operations, types }: ActivatedOperations,
+  key: string | undefined,
+  { args: own, command }: ImportedCall,
+): CheckedCall {
   // A renamed command keeps the ID of its first name.
   const operation =
     [...operations.values()].find((each) => each.name === command) ?? operations.get(operationId(command));
   if (operation?.kind !== 'cmd') refuseName('command', command);
-  const args = key === undefined ? timer.args : [key, ...timer.args];
+  const args = key === undefined ? own : [key, ...own];
   checkArguments(operation, types, args, `${name}.${command}`);
   return { operation: operation.id as OperationId, args };
 }

@@ -6,7 +6,8 @@
  * assigns them to plain fields, which become the record: see `transaction/create-record.ts`.
  *
  * Data that is already stored counts as imported, so the operator continues an interrupted import by running it again.
- * `imported-data.ts` checks the data, and `import-writer.ts` decides what it replaces.
+ * `imported-data.ts` checks the data, and `import-writer.ts` decides what it replaces. Collections, messages and the
+ * like take another way: see `import-wholes.ts`.
  */
 import {
   ByteReader,
@@ -23,7 +24,9 @@ import {
   IMPORT_DATA,
   IMPORT_MACHINE,
   IMPORT_NAME,
+  IMPORT_PIECE,
   type ImportOrigin,
+  type ImportPiece,
   type ImportResult,
   type ImportTarget,
   type MachineId,
@@ -32,32 +35,42 @@ import {
   readMany,
   type SessionId,
   SKIP_ERASED,
-  type TimerId,
 } from '../../../protocol/index.js';
 import { getRunning } from '../../api/machine.js';
 import type { Address } from '../../replica/common/delivery.js';
 import type { CommandPosition } from '../../replica/common/position.js';
-import type { Section } from '../../replica/common/sections.js';
+import { createSection, type Section } from '../../replica/common/sections.js';
 import type { EditedInstance } from '../../replica/execution/invocation.js';
 import { decodeCall, getOperation } from '../../replica/machines/decode-call.js';
 import type { CallTable, RegisteredMachine } from '../../replica/machines/registration.js';
-import type { CheckContext, ReplicaFeature, FirstUse, SystemCalls } from '../../replica/registry/seams.js';
+import type {
+  CheckContext,
+  GroupTable,
+  ReplicaFeature,
+  FirstUse,
+  SystemCalls,
+} from '../../replica/registry/seams.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
 import type { TimerStore } from '../../replica/timers/timers.js';
 import { Entity } from '../../store/entities/entity.js';
+import { createMessagesTable, createPositionsTable } from './import-tables.js';
+import { WholeImports } from './import-wholes.js';
 import { type Bookkeeping, type FoundInstance, ImportWriter } from './import-writer.js';
-import { checkImportedData, decodeImportedData, MAX_TIMER_ID } from './imported-data.js';
-import { authorizeOperator, findActivatedId, findWriteObstacle, runIntervention } from './intervention.js';
-
-/**
- * Imported values may contain the IDs of timers of any cluster, and nothing tells them from other numbers. So the next
- * ID of an imported instance is the time in microseconds, which is above all IDs that were issued before.
- */
-const TIMER_IDS_PER_MS = 1_000;
+import { checkImportedData, decodeImportedData, getNextTimerId } from './imported-data.js';
+import {
+  authorizeOperator,
+  findActivated,
+  findActivatedId,
+  findImportObstacle,
+  findImportTarget,
+  runIntervention,
+} from './intervention.js';
 
 const TABLE: CallTable = {
   name: IMPORT_NAME,
-  operations: new Map([BEGIN_IMPORT, IMPORT_DATA, SKIP_ERASED].map((operation) => [operation.id, operation])),
+  operations: new Map(
+    [BEGIN_IMPORT, IMPORT_DATA, IMPORT_PIECE, SKIP_ERASED].map((operation) => [operation.id, operation]),
+  ),
   types: {},
 };
 
@@ -91,12 +104,19 @@ export class Imports implements ReplicaFeature {
       return () => (this.#awaitedLinks = new Map(links));
     },
   };
+  readonly parts: readonly ReplicaFeature[];
+  readonly groupTables: readonly GroupTable[];
   readonly #core: ReplicaCore;
+  readonly #wholes: WholeImports;
+  readonly #hold = new TimerHold();
   /** The single machines that await an `ImportedPart`. An entity has its link in its record, which a split moves. */
   #awaitedLinks = new Map<MachineId, string>();
 
   constructor(core: ReplicaCore) {
     this.#core = core;
+    this.#wholes = new WholeImports(core);
+    this.parts = [this.#wholes, this.#hold];
+    this.groupTables = [createPositionsTable(core), createMessagesTable(core)];
   }
 
   /** Returns the table that describes a call, if it belongs to an import. */
@@ -106,10 +126,16 @@ export class Imports implements ReplicaFeature {
 
   #check<Checked extends Call>(call: Checked, { checkAccess, isApplied, kind }: CheckContext): Checked {
     getOperation(kind, TABLE, call);
+    if (call.operation === IMPORT_PIECE.id) {
+      authorizeOperator(this.#core, TABLE, call, checkAccess);
+      if (!isApplied) this.#wholes.findTable(this.#readPiece(call));
+      return call;
+    }
     const [name, key, , , origin] = this.#authorize(call, checkAccess);
     // A repeated command must receive its first reply, whatever the group has activated or forgotten since.
     if (!isApplied) {
-      this.#findMachine(name);
+      if (call.operation === BEGIN_IMPORT.id) this.#describeTarget(name);
+      else this.#findMachine(name);
       this.#checkAge(origin);
     }
     if (!origin || !this.#isErased(origin, name, key!)) return call;
@@ -125,6 +151,7 @@ export class Imports implements ReplicaFeature {
   /** An import is often the first use of a new machine. */
   #findFirstUse(call: Call, checkAccess: CheckAccess | undefined): FirstUse | undefined {
     const { machines } = this.#core;
+    if (call.operation === IMPORT_PIECE.id) return undefined;
     const [name] = this.#authorize(call, checkAccess);
     const machine = machines.translateId(machineId(name));
     const isNew = machines.find(machine) && !machines.activations.ofName(machineId(name));
@@ -134,25 +161,42 @@ export class Imports implements ReplicaFeature {
   #run(call: Call, session: SessionId | undefined, principal: Principal | undefined): Outcome {
     return runIntervention(this.#core, call, { session, principal }, (position) => {
       if (call.operation === SKIP_ERASED.id) return this.#core.codec.encode('erased' satisfies ImportResult);
-      return call.operation === BEGIN_IMPORT.id ? this.#begin(call, position) : this.#store(call, position);
+      if (call.operation === BEGIN_IMPORT.id) return this.#begin(call, position);
+      if (call.operation !== IMPORT_PIECE.id) return this.#store(call, session, position);
+      return this.#core.codec.encode(this.#wholes.receive(this.#readPiece(call), session, position));
     });
   }
 
   #begin(call: Call, { index, principal }: CommandPosition): Uint8Array {
     const { codec, effects } = this.#core;
     const name = this.#readArguments(call)[0] as string;
-    const { keys, table } = this.#findMachine(name);
+    const target = this.#describeTarget(name);
     const action = `begun an import into ${name}`;
     effects.addEffects([{ kind: 'operator-acted', index, action, key: undefined, operator: principal?.id }]);
-    return codec.encode({ hasKeys: keys !== undefined, definition: table.activated } satisfies ImportTarget);
+    return codec.encode(target);
   }
 
-  #store(call: Call, position: CommandPosition): Uint8Array {
-    const { codec, commands, entities, options } = this.#core;
+  /** A machine that takes no data may still receive messages, be paused, or have a subscription. */
+  #describeTarget(name: string): ImportTarget {
+    const { machines, semantics } = this.#core;
+    const { activated } = semantics.imports.takesWholes
+      ? findActivated(this.#core, name)
+      : this.#findMachine(name).table;
+    const { active } = machines.find(activated.machine)!;
+    const target = { hasKeys: active.hasKeys, definition: activated };
+    const obstacle = findImportObstacle(active);
+    if (obstacle) return { ...target, obstacle };
+    return active.isTransactional ? target : { ...target, isCollection: true };
+  }
+
+  #store(call: Call, session: SessionId | undefined, position: CommandPosition): Uint8Array {
+    const { codec, commands, entities, options, semantics } = this.#core;
     const [name, givenKey, encoded, overwrites, origin, version] = this.#readArguments(
       call,
     ) as StoreArguments;
     const { keys, machine, table } = this.#findMachine(name);
+    if (!machine.isTransactional)
+      throw new DecoraftError('InvalidArgument', `${name} only takes all its data at once; import a dump`);
     // An erasure may have been on its way when the leader checked this call.
     this.#checkAge(origin);
     if (origin && this.#isErased(origin, name, givenKey))
@@ -189,6 +233,8 @@ export class Imports implements ReplicaFeature {
     // The clock of the dumped cluster may have been ahead.
     const timeMs = Math.max(position.time, origin?.dumpedMs ?? 0);
     if (bookkeeping) this.#commit({ machine: machine.id, key }, bookkeeping, timeMs);
+    if (bookkeeping?.holdsTimers && session && semantics.imports.takesWholes)
+      this.#hold.heldTimers.set(machine.id, session);
     // New entities would otherwise push those that are in use out of the cache.
     if (found!.exists === false) entities.stores.get(machine.id)!.putToSleep(givenKey);
     if (overwrites && found!.exists !== false)
@@ -205,8 +251,7 @@ export class Imports implements ReplicaFeature {
   /** Follows the commit of the fields and rows, and cannot fail. */
   #commit(address: Address, { awaitedLink, replacesTimers, timers }: Bookkeeping, timeMs: number): void {
     const { key, machine } = address;
-    const unusedId = Math.min(Math.ceil(timeMs * TIMER_IDS_PER_MS), MAX_TIMER_ID);
-    const nextId = timers.reduce((highest, { id }) => Math.max(highest, id + 1), unusedId) as TimerId;
+    const nextId = getNextTimerId(timers, timeMs);
     const changeTimers = (store: TimerStore): void => {
       if (replacesTimers) for (const id of store.listIds(machine)) store.cancel(machine, id);
       store.adopt(machine, timers, nextId);
@@ -243,25 +288,34 @@ export class Imports implements ReplicaFeature {
     return [source, target, ...owners].some((subject) => erased.getTimeMs(subject) >= Math.max(1, dumpedMs));
   }
 
-  /** These calls are logged with the name, so only the names that the group has activated may count. */
   #findMachine(name: string) {
-    const { machines } = this.#core;
-    const table = machines.activations.ofName(machineId(name));
-    if (!table) {
-      const names = machines.activations.listed.map((each) => each.name).join(', ');
-      throw new DecoraftError('NotFound', `the group runs no machine ${name}; it has ${names}`);
-    }
-    const { active: machine } = machines.find(table.activated.machine)!;
-    const obstacle = findWriteObstacle(machine);
-    if (obstacle)
-      throw new DecoraftError(
-        'InvalidArgument',
-        `${name} takes no import, because ${obstacle}; call its commands`,
-      );
-    return { machine, table, keys: machines.getInstances(machine.id).keys };
+    const { machine, table } = findImportTarget(this.#core, name);
+    return { machine, table, keys: this.#core.machines.getInstances(machine.id).keys };
+  }
+
+  #readPiece(call: Call): ImportPiece {
+    return this.#readArguments(call)[0] as ImportPiece;
   }
 
   #readArguments(call: Call): readonly unknown[] {
     return decodeCall('cmd', TABLE, call, { codec: this.#core.codec });
+  }
+}
+
+/** See `ImportedPart.holdsTimers`. Each part of a split group receives the end of a session. */
+class TimerHold implements ReplicaFeature {
+  readonly heldTimers = new Map<MachineId, SessionId>();
+  readonly section = createSection<readonly (readonly [MachineId, SessionId])[]>({
+    name: 'import-holds',
+    save: () => (this.heldTimers.size > 0 ? [...this.heldTimers] : undefined),
+    restore: (holds = []) => {
+      this.heldTimers.clear();
+      for (const [machine, session] of holds) this.heldTimers.set(machine, session);
+    },
+    convertForRestore: () => [],
+  });
+
+  sessionRemoved(id: SessionId): void {
+    for (const [machine, session] of this.heldTimers) if (session === id) this.heldTimers.delete(machine);
   }
 }

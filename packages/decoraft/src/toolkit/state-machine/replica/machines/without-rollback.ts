@@ -9,6 +9,7 @@
  * - Nothing observes its changes. So live queries must name their keys (see `dependOnKey`), a full node needs
  *   `commandsThatAddData`, and commands wait for snapshots (see {@link findShallowCollections}).
  * - It may have `#` fields, which are not part of its state (see {@link hasPrivateIndexes}).
+ * - It keeps each session's ID in a property named `session` or `owner`, where an import finds and ends it.
  */
 import type { StateMachine } from '../../api/machine.js';
 

@@ -219,7 +219,7 @@ function toShortage(excess: Excess, { key, machine }: Address, { bytes, count }:
 
 /** The parts of a replica that have limited room. */
 export interface Resources extends ReplicaContext {
-  readonly features: Pick<Features, 'ownership' | 'pausedMachines' | 'sinks'>;
+  readonly features: Pick<Features, 'heldTimers' | 'ownership' | 'pausedMachines' | 'sinks'>;
   readonly messages: {
     readonly capacity: Capacity;
     readonly ranges: { findObstacle(range: Message): string | undefined };

@@ -75,7 +75,7 @@ interface LetterClaim extends Claim {
 }
 
 interface Core extends ReplicaContext {
-  readonly features: Pick<Features, 'holders' | 'ownership' | 'pausedMachines'>;
+  readonly features: Pick<Features, 'holders' | 'heldTimers' | 'ownership' | 'pausedMachines'>;
   readonly sessions: Sessions;
   readonly timers: Timers;
   readonly messages: {

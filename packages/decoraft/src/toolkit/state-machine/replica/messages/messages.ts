@@ -226,7 +226,8 @@ export class Messages implements Delivery {
 
   /** Whether {@link fire} accepts more timers of a machine. Until it does, they stay with their owners. */
   takesTimers(machine: MachineId): boolean {
-    if (this.#core.features.pausedMachines.has(machine)) return false;
+    const { heldTimers, pausedMachines } = this.#core.features;
+    if (pausedMachines.has(machine) || heldTimers.has(machine)) return false;
     return this.state.mailboxes.countTimersWithoutUser(machine) < this.#core.semantics.timers.maxWaiting;
   }
 

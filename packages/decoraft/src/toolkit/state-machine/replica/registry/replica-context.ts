@@ -31,7 +31,7 @@ export interface ReplicaContext extends SemanticsSource {
     noteChange(machine: MachineId, key: string): void;
     noteWrite(machine: MachineId, key: string | undefined): void;
   };
-  readonly features: Pick<Features, 'ownership' | 'pausedMachines'>;
+  readonly features: Pick<Features, 'heldTimers' | 'ownership' | 'pausedMachines'>;
   /** The log time, in milliseconds since 1970. */
   readonly time: number;
   /** The index of the entry being applied; between entries, that of the last one. */

@@ -9,6 +9,7 @@ import type {
   EntityAddress,
   ErasureRecord,
   GroupLimits,
+  ImportStatus,
   IndexRange,
   MachineId,
   MessageError,
@@ -61,6 +62,9 @@ export interface ReplicaFeature {
   readonly named?: NamedTopics;
   readonly erased?: ErasedData;
   readonly runs?: StoredRuns;
+  readonly groupTables?: readonly GroupTable[];
+  /** The machines whose timers wait for an import, although their messages run. The feature changes it in place. */
+  readonly heldTimers?: ReadonlyMap<MachineId, unknown>;
   /**
    * The machines whose timers and messages must not run. The feature changes this one set in place, stores it in
    * snapshots, and calls `Messages.wakeResumed` after a removal.
@@ -91,6 +95,22 @@ export interface ReplicaFeature {
   machineRemoved?(machine: MachineId): void;
   /** Called after {@link machineRemoved} and {@link settingsChanged}, but not in the parts of a split group. */
   removalAnnounced?(machine: MachineId): void;
+}
+
+/** State outside of machines that a dump lists, and that an import stores in another group. */
+export interface GroupTable<Row = never> {
+  /** Begins with an underscore. */
+  readonly name: string;
+  /** The type of a row, for `parseSchema`. An import checks that the machine and the `events` of a row exist. */
+  readonly rowType: string;
+  /** Whether an erasure would search the rows. */
+  readonly hasUserData?: boolean;
+  /** Called for each part of a split group, outside of any entry. */
+  list?(): Iterable<object>;
+  /** Returns the reason why the group cannot take the rows, with the remedy. */
+  findObstacle?(): string | undefined;
+  /** Stores rows whose type was checked. Changes nothing if it throws. */
+  adopt(rows: readonly Row[]): readonly ImportStatus[];
 }
 
 /** Has a handler for each kind in the union `Entry`. */
@@ -424,6 +444,8 @@ export class Features {
   readonly sinks: EventSink[] = [];
   ownership = OWNS_EVERYTHING;
   pausedMachines: ReadonlySet<MachineId> = new Set();
+  heldTimers: ReadonlyMap<MachineId, unknown> = new Map();
+  readonly groupTables = new Map<string, GroupTable>();
   readonly holders: Holder[] = [];
   openMeter: ReplicaFeature['openMeter'];
   named = NO_NAMED_TOPICS;
@@ -442,6 +464,8 @@ export class Features {
     if (ownership) this.ownership = ownership;
     if (holder) this.holders.push(holder);
     if (pausedMachines) this.pausedMachines = pausedMachines;
+    for (const table of feature.groupTables ?? []) this.groupTables.set(table.name, table);
+    this.heldTimers = feature.heldTimers ?? this.heldTimers;
     this.openMeter ??= feature.openMeter;
     this.named = feature.named ?? this.named;
     this.erased = feature.erased ?? this.erased;

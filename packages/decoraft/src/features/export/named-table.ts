@@ -1,0 +1,131 @@
+/** Named subscriptions in a dump. Their events keep their positions, so a consumer recognises those that it has handled. */
+import { DecoraftError } from '../../toolkit/base/index.js';
+import {
+  canonicalDecode,
+  canonicalEncode,
+  checkNamedSelection,
+  formatPosition,
+  type ImportStatus,
+  MAX_NAMED_SUBSCRIPTIONS,
+  type NamedSelection,
+  type OperationId,
+  operationId,
+  parsePosition,
+  type StoredEvent,
+  type WhenFull,
+} from '../../toolkit/protocol/index.js';
+import { findActivated } from '../../toolkit/state-machine/features/operator/intervention.js';
+import {
+  type ActivatedOperations,
+  getFirstName,
+} from '../../toolkit/state-machine/replica/machines/machine-versions.js';
+import type { GroupTable } from '../../toolkit/state-machine/replica/registry/seams.js';
+import type { ReplicaCore } from '../../toolkit/state-machine/replica/replica-core.js';
+import { NamedTopic, readPosition } from './named-topic.js';
+
+interface DumpedEvent {
+  readonly position: string;
+  readonly name: string;
+  readonly time: Date;
+  readonly version: number;
+  /** The key of an entity is the first. */
+  readonly parameters: readonly unknown[];
+  readonly value: unknown;
+}
+
+interface DumpedSubscription {
+  readonly name: string;
+  readonly machine: string;
+  readonly events: readonly string[];
+  readonly whenFull: WhenFull;
+  readonly hasOverflowed: boolean;
+  /** The events that no consumer has acknowledged. */
+  readonly pending: readonly DumpedEvent[];
+}
+
+/** @param replace Installs the topics. */
+export function createNamedTable(
+  core: ReplicaCore,
+  getTopics: () => readonly NamedTopic[],
+  replace: (topics: readonly NamedTopic[]) => void,
+): GroupTable<DumpedSubscription> {
+  return {
+    name: '_subscriptions',
+    rowType:
+      "{ name: string; machine: string; events: string[]; whenFull: 'refuse' | 'end'; hasOverflowed: boolean; " +
+      'pending: { position: string; name: string; time: Date; version: number; parameters: unknown[]; value: unknown }[] }',
+    hasUserData: true,
+    list: () => getTopics().map((topic) => toRow(core, topic)),
+    adopt(rows) {
+      const topics = new Map(getTopics().map((topic) => [topic.name, topic]));
+      const statuses = rows.map((row) => addTopic(topics, toTopic(core, row)));
+      if (topics.size > MAX_NAMED_SUBSCRIPTIONS) {
+        const problem = `the group would exceed its limit of ${MAX_NAMED_SUBSCRIPTIONS} named subscriptions`;
+        throw new DecoraftError('InvalidArgument', `${problem}; delete some`);
+      }
+      replace([...topics.values()]);
+      core.features.settingsChanged();
+      return statuses;
+    },
+  };
+}
+
+/** Older events must not follow newer ones, so only a subscription that was never used gives way. */
+function addTopic(topics: Map<string, NamedTopic>, imported: NamedTopic): ImportStatus {
+  const known = topics.get(imported.name);
+  const isSame = known?.key === imported.key;
+  if (isSame && describeBacklog(known) === describeBacklog(imported)) return 'unchanged';
+  const isUnused = isSame && known.count + known.subscriptions.size === 0 && !known.acknowledged;
+  if (known && !isUnused) return 'kept';
+  topics.set(imported.name, imported);
+  return 'created';
+}
+
+function describeBacklog({ first, hasOverflowed }: NamedTopic): string {
+  return first ? formatPosition(readPosition(first)) : String(hasOverflowed);
+}
+
+function toRow({ codec, machines }: ReplicaCore, topic: NamedTopic): DumpedSubscription {
+  const { hasOverflowed, name, selection, whenFull } = topic;
+  const table = machines.activations.of(topic.machine)!;
+  const getName = (id: OperationId): string => table.operations.get(id)?.name ?? `#${id}`;
+  const pending = topic.from(0).map((event): DumpedEvent => {
+    const [timeMs, version, id, parameters, value] = codec.decode(event.value) as StoredEvent;
+    return {
+      position: formatPosition(readPosition(event)),
+      name: getName(id),
+      time: new Date(timeMs),
+      version,
+      parameters: canonicalDecode(parameters) as unknown[],
+      value: codec.decode(value),
+    };
+  });
+  return { name, machine: table.name, events: selection[2].map(getName), whenFull, hasOverflowed, pending };
+}
+
+function toTopic(core: ReplicaCore, row: DumpedSubscription): NamedTopic {
+  const { codec, commands } = core;
+  const table = findActivated(core, row.machine);
+  const ids = row.events.map((event) => findEvent(table, event)).toSorted((one, other) => one - other);
+  const selection: NamedSelection = [row.name, getFirstName(table), ids];
+  checkNamedSelection(selection);
+  const topic = new NamedTopic(selection);
+  topic.whenFull = row.whenFull;
+  topic.hasOverflowed = row.hasOverflowed;
+  for (const { name, parameters, position, time, value, version } of row.pending) {
+    const { index, ordinal } = parsePosition(position);
+    const id = findEvent(table, name);
+    const encoded = [canonicalEncode(parameters), new Uint8Array(codec.encode(value))] as const;
+    const stored: StoredEvent = [time.getTime(), version, id, ...encoded, index, ordinal];
+    topic.publish(commands.nextEventPosition(), codec.encode(stored));
+  }
+  return topic;
+}
+
+/** A renamed event keeps the ID of its first name. */
+function findEvent({ name: machine, operations }: ActivatedOperations, name: string): OperationId {
+  const event =
+    [...operations.values()].find((each) => each.name === name) ?? operations.get(operationId(name));
+  if (event?.kind === 'sub') return event.id as OperationId;
+  throw new DecoraftError('InvalidArgument', `${machine} has no @sub ${name}; deploy it, or remove the row`);
+}
