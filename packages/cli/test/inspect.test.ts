@@ -258,7 +258,7 @@ describe('decoraft member inspect', () => {
     const newer = line.replace('"format":5', '"format":99');
     workspace.write('a/metadata', `${newer}\n${crc32(newer).toString(16).padStart(8, '0')}\n`);
     const { code, text } = await inspect(workspace);
-    expect(text).toContain('format version 99, but this release supports only version 5');
+    expect(text).toContain('a newer version of Decoraft (directory format 99)');
     expect(code).toBe(2);
   });
 

@@ -22,7 +22,7 @@ export const SEMANTICS: readonly Mutation[] = [
     name: 'formats: a directory of an older format is locked before its refusal',
     test: 'test/semantics/older-format.test.ts',
     file: 'packages/decoraft/src/toolkit/storage/durable-storage.ts',
-    find: 'if (isNative) await readMetadata(disk, directory);',
+    find: 'if (isNative) await assertKnownFormat(directory, disk);',
     replace: '',
   },
 ];

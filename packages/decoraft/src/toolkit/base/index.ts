@@ -5,6 +5,7 @@
  * Node. Time and randomness are ports, so that everything above can run under a virtual clock and a seed.
  *
  * - `errors.ts`: `DecoraftError` and invariants. `ports.ts`: `Clock`, `Random` and `Logger`.
+ * - `formats.ts`: the error for data that another version of Decoraft has stored.
  * - `async.ts`, `retry.ts`: promises, timeouts, backoff and the retry loop.
  * - `events.ts`, `async-queue.ts`: listeners, abort signals, and the buffer of a `for await` loop.
  * - `parse-options.ts`, `option-types.ts`: checks options, with valibot.
@@ -74,6 +75,7 @@ export {
   type LimiterClientId,
   type TryAcquireOptions,
 } from './fair-limiter.js';
+export { unknownFormat } from './formats.js';
 export { type Brand, hash128, hash32, Hasher128, stableHash } from './hash.js';
 export { DurationHistogram } from './histogram.js';
 export { countInput, countKey, InputLimit, limitInput, VALUE_HEAP_BYTES } from './input-limits.js';

@@ -140,7 +140,7 @@ export function createNotReadyError(problem: string): DecoraftError {
 
 export const isNotReady = (thrown: unknown): boolean => getDetail(thrown, 'isNotReady') === true;
 
-/** @throws DecoraftError `Unavailable` while the parts have different code. */
+/** @throws DecoraftError `Unavailable` while the parts have different code; `Unimplemented` for 1.0.0-rc.4. */
 export function mergePages(
   parts: readonly PartPage[],
   { count, limit, reverse }: IndexRange,
@@ -148,6 +148,12 @@ export function mergePages(
 ): IndexPage {
   if (!haveSameIndex(parts))
     throw createNotReadyError('a change of the index has not reached all parts of the split group');
+  // The end of such a page has no cursor, so the list would seem to be complete.
+  if (parts.some((part) => typeof part.end === 'string'))
+    throw new DecoraftError(
+      'Unimplemented',
+      'the nodes run Decoraft 1.0.0-rc.4; upgrade them before their clients',
+    );
   const compare = (one: string, other: string): number => (reverse ? -1 : 1) * compareText(one, other);
   const [end] = parts
     .flatMap((part) => part.end ?? [])

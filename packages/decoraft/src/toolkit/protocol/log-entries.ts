@@ -8,6 +8,7 @@ import {
   type Random,
   unreachable,
   withAttribution,
+  unknownFormat,
 } from '../base/index.js';
 import { canonicalDecode, canonicalEncode } from './canonical-encoding.js';
 import { FIRST_RUN_BYTES, type FirstRun, readFirstRun, type StateRead, writeFirstRun } from './digests.js';
@@ -512,13 +513,11 @@ export function encodeTimestampedProposal(
   return writer.raw(caller).raw(proposal).finish();
 }
 
-/** @throws DecoraftError `Corrupted` for an unknown format; `InvalidArgument` for a malformed proposal. */
+/** @throws DecoraftError `Unimplemented` for an unknown format; `InvalidArgument` for a malformed proposal. */
 export function decodeTimestampedProposal(data: Uint8Array): TimestampedProposal {
   const reader = new ByteReader(data);
   const format = reader.u8();
-  if (format !== ENTRY_FORMAT) {
-    throw new DecoraftError('Corrupted', `unknown log entry format ${format}`);
-  }
+  if (format !== ENTRY_FORMAT) throw unknownFormat('the entry', 'log entry', format);
   const time = reader.f64();
   reader.u53();
   const seed = reader.raw(SEED_BYTES);

@@ -1,4 +1,4 @@
-import { ByteReader, ByteWriter, DecoraftError } from '../base/index.js';
+import { ByteReader, ByteWriter, DecoraftError, unknownFormat } from '../base/index.js';
 import { readMany } from './read-many.js';
 
 const MEMBERS_FORMAT = 2;
@@ -81,7 +81,7 @@ export function encodeMembershipUpdate({ clusterId = '', members }: MembershipUp
   return writeMembers(new ByteWriter().u8(MEMBERS_FORMAT).text(clusterId), members).finish();
 }
 
-/** @throws DecoraftError `Corrupted` for an unknown format. */
+/** @throws DecoraftError `Unimplemented` for an unknown format. */
 export function decodeMembershipUpdate(data: Uint8Array): MembershipUpdate {
   const reader = createReader(data);
   const clusterId = reader.text();
@@ -96,7 +96,7 @@ export function encodeMembershipSnapshot({ clusterId, members, retired }: Member
   return writer.finish();
 }
 
-/** @throws DecoraftError `Corrupted` for an unknown format. */
+/** @throws DecoraftError `Unimplemented` for an unknown format. */
 export function decodeMembershipSnapshot(data: Uint8Array): MembershipSnapshot {
   const reader = createReader(data);
   return {
@@ -123,7 +123,7 @@ function createReader(data: Uint8Array): ByteReader {
   const reader = new ByteReader(data);
   const format = reader.u8();
   if (format === MEMBERS_FORMAT) return reader;
-  throw new DecoraftError('Corrupted', `unknown members format ${format}; start a newer version of Decoraft`);
+  throw unknownFormat('the list of members', 'members', format);
 }
 
 function writeMembers(writer: ByteWriter, members: readonly MemberRecord[]): ByteWriter {

@@ -11,6 +11,7 @@ import {
 } from '../base/index.js';
 import { openReserve } from '../descriptors/index.js';
 import { type Disk, lengthWithoutTrailingZeros, readAll } from './disk.js';
+import { assertKnownFormat } from './earlier-formats.js';
 import { corrupted, toStorageError } from './errors.js';
 import { DurableLog } from './log/durable-log.js';
 import { LogView } from './log/log-view.js';
@@ -146,7 +147,7 @@ async function openDirectory(given: StorageLocation, options: OpenOptions): Prom
   const location = { ...given, disk };
   await requireSupport(directory, 'create and flush a directory', disk.createDirectory(directory));
   // Refuses another format before the lock is taken, because that writes a file.
-  if (isNative) await readMetadata(disk, directory);
+  if (isNative) await assertKnownFormat(directory, disk);
   const lock = await requireSupport(directory, 'lock a file', disk.lock(directory, isNested));
   try {
     if (isNative && !isNested) await probeFileSystem(disk, directory);

@@ -9,6 +9,7 @@
  * - `log/segment-writer.ts`, `log/segment.ts`, `log/record.ts`, `metadata.ts`: the files of the log.
  * - `log/log-index.ts` and `log/read-entries.ts`: finding and reading old entries.
  * - `log/recovery.ts` and `log/segment-reader.ts`: opening a log after a crash.
+ * - `earlier-formats.ts`: refusing the data of 1.0.0-rc.4 before anything is written.
  * - `snapshots/`: snapshot files. `inspection/`: a read-only report for operators.
  * - `objects/`: the port to buckets and directories of backups, and its two implementations.
  * - `rows/`: RocksDB, and the files that snapshots link. Start with `row-directory.ts`.
@@ -35,7 +36,8 @@ export type {
   InspectOptions,
   SegmentState,
 } from './inspection/inspect-directory.js';
-export { assertKnownFormat, getGroupDirectory, listStoredGroups, readLog } from './inspection/read-log.js';
+export { assertKnownFormat, findEarlierEntries, findEarlierSnapshot } from './earlier-formats.js';
+export { getGroupDirectory, listStoredGroups, readLog } from './inspection/read-log.js';
 export type { LockState } from './directory-lock.js';
 export { crc32 } from './checksum.js';
 export { getEngineInstallCommand } from './rows/engine.js';
@@ -45,7 +47,7 @@ export { isObjectStore, type ObjectStore, type PutOptions } from './objects/obje
 export { type ObjectStoreOptions, openObjectStore } from './objects/open-store.js';
 export { TimedStore } from './objects/timed-store.js';
 export { memoryStorage } from './memory-storage.js';
-export { METADATA_FILE, unknownFormat } from './metadata.js';
+export { METADATA_FILE } from './metadata.js';
 export { assertDirectoryIsUnused, getPathKind, isVolumeFile, makeDirectory, nodeDisk } from './node-disk.js';
 export {
   durableReplicaStore,

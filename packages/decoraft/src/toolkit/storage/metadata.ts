@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import { DecoraftError } from '../base/index.js';
+import { DecoraftError, unknownFormat } from '../base/index.js';
 import { crc32 } from './checksum.js';
 import { type Disk, readAll, withDiskFullError, writeAll } from './disk.js';
 import { corrupted } from './errors.js';
@@ -91,7 +91,7 @@ function decode(text: string, path: string): Metadata {
   if (checksum !== computeChecksum(line)) throw corrupted(path, 0, 'the checksum does not match');
   const value: unknown = JSON.parse(line);
   const format = getField(value, 'format');
-  if (format !== FORMAT_VERSION) throw unknownFormat(path, format, FORMAT_VERSION);
+  if (format !== FORMAT_VERSION) throw unknownFormat(path, 'directory', Number(format));
   const nodeId = getField(value, 'nodeId');
   const clusterId = getField(value, 'clusterId');
   const salt = getField(value, 'salt');
@@ -108,17 +108,6 @@ function decode(text: string, path: string): Metadata {
   const index = Number(getField(purge, 'index'));
   const timeMs = Number(getField(purge, 'timeMs'));
   return { owner, salt, lastPurge: { index, timeMs } };
-}
-
-/** Rejects data in another format: misinterpreting it could lose data. */
-export function unknownFormat(path: string, format: unknown, supported: number): DecoraftError {
-  const problem = `${path} has format version ${String(format)}, but this release supports only version ${supported}`;
-  const advice =
-    Number(format) < supported
-      ? 'To move the data, run `decoraft dump --reveal-secrets` with the old version of Decoraft, which wrote it. Then run ' +
-        '`decoraft import` with this version, on a cluster with new data directories and a new location for its backup'
-      : 'Use the newer version of Decoraft that wrote it';
-  return new DecoraftError('Unimplemented', `${problem}; nothing was changed. ${advice}`);
 }
 
 function getField(value: unknown, name: string): unknown {

@@ -285,7 +285,7 @@ describe('an invalid snapshot is rejected and changes nothing', () => {
   );
 
   it.each([1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 13])('format %i', (format) => {
-    expect(() => held.restore(image.with(0, format))).toThrow(`format ${format} is not supported, only 12`);
+    expect(() => held.restore(image.with(0, format))).toThrow(`(snapshot format ${format})`);
     expect(held.snapshot()).toEqual(before);
   });
 

@@ -222,9 +222,7 @@ describe('format versions', () => {
     disk.content(segmentFile(1)).set(encodeSegmentHeader({ ...header, formatVersion }, SALT));
     expect(await catchRejection(disk)).toMatchObject({
       code: 'Unimplemented',
-      message: expect.stringContaining(
-        `format version ${formatVersion}, but this release supports only version 5`,
-      ) as unknown,
+      message: expect.stringContaining(`(directory format ${formatVersion})`) as unknown,
     });
   });
 

@@ -86,9 +86,7 @@ describe('a damaged snapshot that the log needs', () => {
     header.writeUInt32LE(crc32(header.subarray(0, -4)), HEADER_BYTES - 4);
     expect(await catchRejection(disk)).toMatchObject({
       code: 'Unimplemented',
-      message: expect.stringContaining(
-        `format version ${format}, but this release supports only version 4`,
-      ) as unknown,
+      message: expect.stringContaining(`(snapshot file format ${format})`) as unknown,
     });
   });
 

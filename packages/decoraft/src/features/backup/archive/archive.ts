@@ -1,4 +1,4 @@
-import { DecoraftError, type Random, systemClock } from '../../../toolkit/base/index.js';
+import { DecoraftError, type Random, systemClock, hasCode } from '../../../toolkit/base/index.js';
 import { DEFAULT_GROUP } from '../../../toolkit/protocol/index.js';
 import {
   isVolumeFile,
@@ -64,6 +64,7 @@ export class Archive {
   readonly #store: ObjectStore;
   readonly #envelope: Envelope;
   readonly #checkedGroups = new Set<string>();
+  #hasKnownHistory = false;
 
   constructor(store: ObjectStore, envelope: Envelope) {
     this.url = store.url;
@@ -91,14 +92,24 @@ export class Archive {
 
   /**
    * Refuses a location at which this group or `main` has a backup in another format. With objects of both formats,
-   * neither version of Decoraft could use the location.
+   * the other version of Decoraft could no longer use the location. A location that already has a history in our
+   * format stays in use: 1.0.0-rc.5 added its backups to those of 1.0.0-rc.4.
    *
    * @throws DecoraftError `Unimplemented`; errors of the store.
    */
   async assertKnownFormat(group: string, signal?: AbortSignal): Promise<void> {
     for (const name of [DEFAULT_GROUP, group]) {
       if (this.#checkedGroups.has(name)) continue;
-      for (const history of await this.listHistories(name, signal)) await history.assertKnownFormat();
+      let refusal: unknown;
+      for (const history of await this.listHistories(name, signal)) {
+        try {
+          this.#hasKnownHistory ||= await history.checkFormat();
+        } catch (thrown) {
+          if (!hasCode(thrown, 'Unimplemented')) throw thrown;
+          refusal = thrown;
+        }
+      }
+      if (refusal && !this.#hasKnownHistory) throw refusal;
       this.#checkedGroups.add(name);
     }
   }

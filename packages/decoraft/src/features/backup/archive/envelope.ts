@@ -6,8 +6,9 @@ import {
   concatBytes,
   DecoraftError,
   NO_BYTES,
+  unknownFormat,
 } from '../../../toolkit/base/index.js';
-import { crc32, unknownFormat } from '../../../toolkit/storage/index.js';
+import { crc32 } from '../../../toolkit/storage/index.js';
 
 const MAGIC = new TextEncoder().encode('DECOARCH');
 const FORMAT_VERSION = 3;
@@ -121,7 +122,7 @@ export class Envelope {
     const salt = reader.raw(SALT_BYTES);
     if (!areEqualBytes(magic, MAGIC) || reader.u32() !== crc32(header.subarray(0, -4)))
       throw createDamageError(url, 'the checksum of its header does not match');
-    if (version !== FORMAT_VERSION) throw unknownFormat(url, version, FORMAT_VERSION);
+    if (version !== FORMAT_VERSION) throw unknownFormat(url, 'backup', version);
     const key = this.#keys.find(({ id }) => areEqualBytes(id, keyId));
     if (key) return createCipherSeal(key.secret, salt, name);
     const isPlain = areEqualBytes(keyId, NO_KEY_ID);

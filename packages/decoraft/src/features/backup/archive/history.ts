@@ -1,7 +1,12 @@
 import { ByteReader, ByteWriter, concatBytes, hasCode } from '../../../toolkit/base/index.js';
 import { advanceLogTime } from '../../../toolkit/host/index.js';
 import { type Entry, type SnapshotMetadata, toIndex, toTerm } from '../../../toolkit/raft/index.js';
-import type { ExportedSnapshot, ObjectStore } from '../../../toolkit/storage/index.js';
+import {
+  type ExportedSnapshot,
+  findEarlierEntries,
+  findEarlierSnapshot,
+  type ObjectStore,
+} from '../../../toolkit/storage/index.js';
 import type { Envelope } from './envelope.js';
 import {
   CLOCK_FOLDER,
@@ -194,15 +199,25 @@ export class History {
     }
   }
 
-  /** Rejects with `Unimplemented` if the newest snapshot has another format. Needs no key. */
-  async assertKnownFormat(): Promise<void> {
-    const object = (await this.listSnapshots()).at(-1) ?? (await this.listSegments()).at(-1);
-    if (!object) return;
+  /**
+   * Checks the format of the newest snapshot. Resolves with false if there is no object to judge by.
+   *
+   * @throws DecoraftError `Unimplemented` for another format; errors of the store.
+   */
+  async checkFormat(): Promise<boolean> {
+    const object = (await this.listSnapshots()).at(-1) ?? (await this.listSegments()).at(0);
+    if (!object) return false;
     try {
-      await this.#readBeginning(object, this.#options.envelope);
+      const refusal =
+        'index' in object
+          ? await findEarlierSnapshot(this.url, (await this.readSnapshot(object)).chunks())
+          : findEarlierEntries(this.url, (await this.readSegment(object)).entries);
+      if (refusal) throw refusal;
+      return true;
     } catch (thrown) {
       // The history of another cluster may be unreadable for good, which must not stop a backup or a restore.
-      if (!hasCode(thrown, 'Corrupted', 'NotFound', 'PermissionDenied', 'Unauthenticated')) throw thrown;
+      if (hasCode(thrown, 'Corrupted', 'NotFound', 'PermissionDenied', 'Unauthenticated')) return false;
+      throw thrown;
     }
   }
 

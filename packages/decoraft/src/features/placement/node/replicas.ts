@@ -166,7 +166,8 @@ export class Replicas {
         if (view.closed.aborted) return;
         const error = DecoraftError.from(thrown);
         const fields = { node: view.main.id, group: name, reason: error.message };
-        if (!group || hasCode(error, 'Corrupted', 'DiskFailed', 'SchemaMismatch')) {
+        const isUnreadable = getDetail(error, 'unknownFormat') !== undefined;
+        if (!group || isUnreadable || hasCode(error, 'Corrupted', 'DiskFailed', 'SchemaMismatch')) {
           groups.logger.log('error', 'could not start a group', { ...fields, err: error });
           return group?.onFatal?.(error);
         }

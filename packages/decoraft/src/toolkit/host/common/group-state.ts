@@ -6,6 +6,7 @@ import {
   hash128,
   hash32,
   NO_BYTES,
+  unknownFormat,
 } from '../../base/index.js';
 import {
   CONFIGURATION_MACHINE,
@@ -248,15 +249,15 @@ export function encodeNodeSnapshotHeader(members: Uint8Array): Uint8Array {
 /**
  * Reads the header of a snapshot. The returned `replica` reads the rest from the same chunks.
  *
- * @throws DecoraftError `Corrupted` if the format is unknown or the data ends too early; also throws what
- *   `chunks` throws.
+ * @throws DecoraftError `Unimplemented` if the format is unknown; `Corrupted` if the data ends too early; also
+ *   throws what `chunks` throws.
  */
 export async function readNodeSnapshot(chunks: AsyncIterable<Uint8Array>): Promise<NodeSnapshot> {
   const iterator = chunks[Symbol.asyncIterator]();
   let read = await readAtLeast(iterator, NO_BYTES, HEADER_BYTES);
   const header = new ByteReader(read);
   const format = header.u8();
-  if (format !== SNAPSHOT_FORMAT) throw corrupted(`unknown format ${format}`);
+  if (format !== SNAPSHOT_FORMAT) throw unknownFormat('the snapshot', 'node snapshot', format);
   const end = HEADER_BYTES + header.u32();
   read = await readAtLeast(iterator, read, end);
   return { members: read.slice(HEADER_BYTES, end), replica: readRest(read.subarray(end), iterator) };

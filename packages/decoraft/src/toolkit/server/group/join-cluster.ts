@@ -1,4 +1,4 @@
-import { DecoraftError, getErrorMessage, NO_BYTES } from '../../base/index.js';
+import { DecoraftError, getErrorMessage, NO_BYTES, unknownFormat } from '../../base/index.js';
 import {
   type BootstrapQuery,
   decodeBootstrapResponse,
@@ -52,6 +52,8 @@ export interface ClusterJoinerOptions {
 const DEFAULT_TIMEOUT_MS = 30_000;
 /** Timeout of a bootstrap query. A leader may have to commit an entry before it responds. */
 const BOOTSTRAP_TIMEOUT_MS = 500;
+/** The first byte of `agree-machines` in 1.0.0-rc.4. The handshake of its nodes does not differ from ours. */
+const RC4_AGREE_MACHINES = 13;
 
 /** Sends a node's requests to create and join a cluster. */
 export class ClusterJoiner {
@@ -78,9 +80,13 @@ export class ClusterJoiner {
     const member = { id: this.#options.id, address, disk: log.diskId, promote: !learner, replaces };
     const { clock } = this.#options.ports;
     const deadlineMs = clock.monotonicMs() + timeoutMs;
-    const activated = decodeProposal(
-      await this.#calls.call(GROUP_METHOD.joinCheck, NO_BYTES, { addresses: seeds, timeoutMs }),
-    );
+    const machines = await this.#calls.call(GROUP_METHOD.joinCheck, NO_BYTES, {
+      addresses: seeds,
+      timeoutMs,
+    });
+    if (machines[0] === RC4_AGREE_MACHINES)
+      throw unknownFormat(`the log of the cluster at ${seeds.join(', ')}`, 'log entry', 5);
+    const activated = decodeProposal(machines);
     if (activated.kind === 'agree-machines')
       for (const machine of activated.machines) assertRunnable(machine);
     const response = await this.#calls.call(GROUP_METHOD.join, encodeMember(member), {

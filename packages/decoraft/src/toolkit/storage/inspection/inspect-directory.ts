@@ -4,6 +4,7 @@ import { DecoraftError, getErrorMessage, systemClock } from '../../base/index.js
 import type { Entry, HardState, Index, SnapshotMetadata } from '../../raft/index.js';
 import { LOCK_FILE, type LockState, readLockState } from '../directory-lock.js';
 import { type Disk, lengthWithoutTrailingZeros } from '../disk.js';
+import { assertKnownFormat } from '../earlier-formats.js';
 import { corrupted, systemCode } from '../errors.js';
 import type { TermRange } from '../log/log-change.js';
 import { LogView } from '../log/log-view.js';
@@ -179,6 +180,7 @@ async function inspectOnce(directory: string, options: InspectOptions): Promise<
   const reason = explainNotDataDirectory(directory, names);
   if (reason !== undefined) return { kind: 'no-data-directory', reason };
   try {
+    await assertKnownFormat(directory);
     return await new Inspector(directory, names, options).inspect();
   } catch (error) {
     if (systemCode(error) === 'ENOENT') return undefined;

@@ -1,4 +1,4 @@
-import { DecoraftError, hasCode, noopLogger } from '../../base/index.js';
+import { DecoraftError, noopLogger } from '../../base/index.js';
 import type { LogReader } from '../../raft/index.js';
 import { isCorrupted, systemCode, toStorageError } from '../errors.js';
 import { LogView } from '../log/log-view.js';
@@ -87,17 +87,6 @@ export async function listStoredGroups(directory: string): Promise<readonly stri
   for (const group of [MAIN_GROUP, ...(await listNames(getPlacedDirectory(directory))).toSorted()])
     if ((await listNames(getGroupDirectory(directory, group))).includes(METADATA_FILE)) groups.push(group);
   return groups;
-}
-
-/**
- * Refuses a data directory of another format, and writes nothing. Opening the log reports all other problems.
- *
- * @throws DecoraftError `Unimplemented`
- */
-export async function assertKnownFormat(directory: string): Promise<void> {
-  await readMetadata(disk, directory).catch((thrown: unknown) => {
-    if (hasCode(thrown, 'Unimplemented')) throw thrown;
-  });
 }
 
 function listNames(path: string): Promise<readonly string[]> {

@@ -1,7 +1,6 @@
-import { MalformedBytes } from '../../base/index.js';
+import { MalformedBytes, unknownFormat } from '../../base/index.js';
 import { type Disk, lengthWithoutTrailingZeros, readAll } from '../disk.js';
 import { corrupted } from '../errors.js';
-import { unknownFormat } from '../metadata.js';
 import type { SegmentIndex } from './log-index.js';
 import {
   decodeBody,
@@ -207,8 +206,7 @@ export async function readSegment(
 }
 
 function checkHeader(path: string, sequence: number, header: SegmentHeader, bytes: number): void {
-  if (header.formatVersion !== FORMAT_VERSION)
-    throw unknownFormat(path, header.formatVersion, FORMAT_VERSION);
+  if (header.formatVersion !== FORMAT_VERSION) throw unknownFormat(path, 'directory', header.formatVersion);
   if (header.sequence !== sequence) {
     throw corrupted(path, 0, `the file contains segment ${header.sequence}, but its name says ${sequence}`);
   }

@@ -1,5 +1,12 @@
 import { join } from 'node:path';
-import { ByteReader, ByteWriter, DecoraftError, hasCode, MalformedBytes } from '../../base/index.js';
+import {
+  ByteReader,
+  ByteWriter,
+  DecoraftError,
+  hasCode,
+  MalformedBytes,
+  unknownFormat,
+} from '../../base/index.js';
 import type {
   Configuration,
   Index,
@@ -20,7 +27,6 @@ import {
 } from '../disk.js';
 import { corrupted, ifExists, systemCode } from '../errors.js';
 import { type LogBase, withoutSnapshotData } from '../log/log-change.js';
-import { unknownFormat } from '../metadata.js';
 
 /** Independent of the version of the log's format. */
 const SNAPSHOT_FORMAT_VERSION = 4;
@@ -256,7 +262,7 @@ export async function locateData(file: DiskFile, path: string, bytes: number): P
     const dataAt = snapshotHeaderBytes(await readAll(file, 0, SNAPSHOT_PREFIX_BYTES));
     const encoded = await readAll(file, 0, Math.min(dataAt, bytes));
     const version = decodeSnapshotVersion(encoded);
-    if (version !== SNAPSHOT_FORMAT_VERSION) throw unknownFormat(path, version, SNAPSHOT_FORMAT_VERSION);
+    if (version !== SNAPSHOT_FORMAT_VERSION) throw unknownFormat(path, 'snapshot file', version);
     return { dataAt, header: decodeSnapshotHeader(encoded) };
   } catch (error) {
     if (!(error instanceof MalformedBytes)) throw error;

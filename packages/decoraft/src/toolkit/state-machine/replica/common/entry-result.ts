@@ -5,6 +5,7 @@ import {
   NO_BYTES,
   type Principal,
   readUserValue,
+  hasCode,
 } from '../../../base/index.js';
 import {
   decodeTimestampedProposal,
@@ -281,7 +282,11 @@ export function decodeEntry({ data, index }: LogEntry): TimestampedProposal {
   try {
     return decodeTimestampedProposal(data);
   } catch (cause) {
-    const message = `cannot read log entry ${index}: ${getErrorMessageWithoutCode(cause)}; start this node with the newest version of Decoraft that any member has run`;
+    // The error of an unknown format has its own next step.
+    const advice = hasCode(cause, 'Unimplemented')
+      ? ''
+      : '; start this node with the newest version of Decoraft that any member has run';
+    const message = `cannot read log entry ${index}: ${getErrorMessageWithoutCode(cause)}${advice}`;
     throw new DecoraftError('SchemaMismatch', message, { cause });
   }
 }

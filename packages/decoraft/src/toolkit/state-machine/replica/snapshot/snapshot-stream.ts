@@ -6,6 +6,7 @@ import {
   DecoraftError,
   Hasher128,
   keyToBytes,
+  unknownFormat,
 } from '../../../base/index.js';
 import { type MachineHash, type MachineId, MASTER_MACHINE } from '../../../protocol/index.js';
 import { RowTotals } from '../../../rows/index.js';
@@ -289,10 +290,7 @@ function* storedMachine(machine: MachineId, given: StateDecoder | undefined): Pa
 }
 
 function checkFormat(format: number): void {
-  if (format === FORMAT) return;
-  throw corrupted(
-    `format ${format} is not supported, only ${FORMAT}; use the version of Decoraft that wrote it`,
-  );
+  if (format !== FORMAT) throw unknownFormat('the snapshot', 'snapshot', format);
 }
 
 function corrupted(what: string): DecoraftError {
@@ -342,12 +340,8 @@ export async function* removeSessions(
 
 function endOfHead(read: Uint8Array): number {
   const reader = new ByteReader(read);
-  const format = reader.u8();
-  if (format === FORMAT) return PREFIX_BYTES + reader.u32();
-  throw new DecoraftError(
-    'Unimplemented',
-    `a snapshot in format ${format} cannot be restored, only format ${FORMAT}; use the version of Decoraft that wrote it`,
-  );
+  checkFormat(reader.u8());
+  return PREFIX_BYTES + reader.u32();
 }
 
 function convertHead(before: ReplicaSnapshotHeader, index: number, owners: readonly Section[]): Uint8Array {
