@@ -28,9 +28,10 @@ export function savedFiles(page: string): ReadonlyMap<string, string> {
   return new Map(Array.from(blocks, ([, path = '', text = '']) => [path, text]));
 }
 
-/** Links from all pages to files in this repository. `path` is relative to its root. */
+/** Links from all pages and the changelog to files in this repository. `path` is relative to its root. */
 export function documentedLinks(): readonly { page: string; path: string; anchor: string | undefined }[] {
-  return [...PAGES].flatMap(([page, text]) =>
+  const changelog = ['CHANGELOG.md', readFileSync(join(root, 'CHANGELOG.md'), 'utf8')] as const;
+  return [...PAGES, changelog].flatMap(([page, text]) =>
     [...text.matchAll(/\]\(([^)#\s]*)(?:#([^)\s]+))?\)/g)]
       .filter(([, path = '']) => !/^[a-z]+:/.test(path))
       .map(([, path = '', anchor]) => ({

@@ -42,7 +42,7 @@ describe('the documentation', () => {
     const broken = documentedLinks().filter(({ anchor, path }) => {
       if (!existsSync(inRepository(path))) return true;
       if (anchor === undefined) return false;
-      const headings = (PAGES.get(path) ?? '').matchAll(/^#+ (.*)$/gm);
+      const headings = readFileSync(inRepository(path), 'utf8').matchAll(/^#+ (.*)$/gm);
       return ![...headings].some(([, heading = '']) => toAnchor(heading) === anchor);
     });
     expect(broken).toEqual([]);
