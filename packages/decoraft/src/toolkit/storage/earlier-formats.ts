@@ -9,7 +9,12 @@ import type { Disk } from './disk.js';
 import { listSegments, readSegment, type RecoverySource, scanSegment } from './log/segment-reader.js';
 import { readMetadata } from './metadata.js';
 import { readOnlyDisk } from './node-disk.js';
-import { checkSnapshotFile, openSnapshotFile, parseSnapshotName } from './snapshots/snapshot-file.js';
+import {
+  checkSnapshotFile,
+  openSnapshotFile,
+  parseSnapshotName,
+  type SnapshotFile,
+} from './snapshots/snapshot-file.js';
 
 const EARLIER_ENTRY_FORMAT = 5;
 /** 1.0.0-rc.4 wrote format 9, and the builds before and after it wrote the others. */
@@ -68,14 +73,17 @@ function keepRefusal(thrown: unknown): undefined {
 async function findEarlierData(source: RecoverySource): Promise<DecoraftError | undefined> {
   const { directory, disk, salt } = source;
   for (const position of (await disk.list(directory)).flatMap((name) => parseSnapshotName(name) ?? [])) {
+    let file: SnapshotFile | undefined;
     try {
-      const file = await openSnapshotFile(disk, directory, position, true);
-      const refusal = await findEarlierSnapshot(directory, file.chunks()).finally(() => file.close());
+      file = await openSnapshotFile(disk, directory, position, true);
+      const refusal = await findEarlierSnapshot(directory, file.chunks());
       // One flipped bit turns format 12 into 8, so verify the checksum before refusing.
       if (refusal) await checkSnapshotFile(disk, directory, position);
       return refusal;
     } catch (thrown) {
       if (!hasCode(thrown, 'Corrupted')) throw thrown;
+    } finally {
+      await file?.close();
     }
   }
   const [first] = (await listSegments(source)).values();
