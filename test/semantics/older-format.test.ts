@@ -110,7 +110,7 @@ it('a damaged format byte is damage, from which the node recovers', async () => 
   const dataDir = createWorkspace().path('data');
   const peers = await freePeers(['a']);
   const node = await start({ dataDir, peers });
-  await node.raft.takeSnapshot();
+  await until('the node has a snapshot', async () => (await node.raft.takeSnapshot()) > 0);
   await node.close();
   for (const name of readdirSync(dataDir).filter((each) => each.endsWith('.snapshot'))) {
     const bytes = readFileSync(join(dataDir, name));
