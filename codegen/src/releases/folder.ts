@@ -94,6 +94,13 @@ export class ReleaseFolder {
     return history.toSorted((one, other) => one.version - other.version);
   }
 
+  /** Whether 1.0.0-rc.4 has released a workflow with it. Such a release does not load, because its base class has moved. */
+  hasOutdatedWorkflow({ modules }: Release): boolean {
+    return modules.some((hash) =>
+      this.#parts.get(hash)?.stored?.body.includes('require("decoraft")["Workflow"]'),
+    );
+  }
+
   /** Returns the path of each part that a release needs, by hash. */
   listUsedParts(): ReadonlyMap<string, string> {
     const used = new Set(this.releases.flatMap(listHashes));

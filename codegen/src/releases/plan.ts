@@ -109,7 +109,8 @@ export function planApplication(
   const id = getApplicationId(builds);
   const last = folder.releases.at(-1);
   // If two branches have used the last number, the current code needs a number that follows both.
-  const isReleased = last?.id === id && folder.releases.at(-2)?.number !== last.number;
+  const isLast = last?.id === id && folder.releases.at(-2)?.number !== last.number;
+  const isReleased = isLast && !folder.hasOutdatedWorkflow(last);
   const name = lock.application?.name ?? last?.application ?? readPackageName(root) ?? 'application';
   const number = isReleased ? last.number : folder.nextNumber;
   return { application: { name, id, number, isReleased, root, path, folder, builds }, files };

@@ -66,7 +66,7 @@ it('brings random values of every type into an empty cluster', async () => {
 
   const second = await start();
   expect(await decoraft('import masked')).toMatch(/^1: masked.shelves.jsonl:1: code: .*--reveal-secrets/);
-  expect(await decoraft('import one')).toMatch(/^queues: 1 row left out.*shelves.goods: 200 created/s);
+  expect(await decoraft('import one')).toMatch(/shelves.goods: 200 created/);
   expect(await decoraft('import one')).toMatch(/shelves: 100 unchanged.*shelves.goods: 200 unchanged/s);
   const [before, after] = [first, second].map(({ node }) =>
     keys.map((key) => node.raft.replica.machines.inspect(machineId('shelves'))!.readFields(key)!['latest']),

@@ -4,7 +4,13 @@
  */
 import { getErrorMessageWithoutCode } from 'decoraft/internal/base';
 import { COLUMN, type ImportMigration, TIMERS } from 'decoraft/internal/features/dump';
-import type { ImportedFields, ImportedPart, ImportedRows, ImportedTimer } from 'decoraft/internal/protocol';
+import {
+  canonicalKey,
+  type ImportedFields,
+  type ImportedPart,
+  type ImportedRows,
+  type ImportedTimer,
+} from 'decoraft/internal/protocol';
 import { decodeImportedData, encodeImportedData, hashImportedPart } from 'decoraft/internal/features/replay';
 import {
   checkItem,
@@ -175,8 +181,9 @@ export class DumpSource implements Source {
     if (Object.keys(dumped.table.state?.fields ?? {}).some((field) => !readFields.includes(field)))
       throw createPartialCollectionError(this.machine);
     const maps = part.tables.map(({ field, rows }) => [field, new Map(rows)]);
-    const whole = { ...part, fields: { ...part.fields, ...Object.fromEntries(maps) }, tables: [] };
-    return { name: this.machine, group, place, dumped, whole };
+    const joined = { ...part.fields, ...Object.fromEntries(maps) };
+    const fields = dumped.table.className === 'ReplicatedSet' ? renewSetKeys(joined) : joined;
+    return { name: this.machine, group, place, dumped, whole: { ...part, fields, tables: [] } };
   }
 
   /** Returns the timers by the address of their instance. */
@@ -249,6 +256,15 @@ const EMPTY_PART: ImportedPart = { kind: 'part', fields: {}, tables: [], timers:
 
 const toAddress = ({ cells, group }: Row, keyColumn: string): string =>
   JSON.stringify([group, cells[keyColumn]]);
+
+/** A set keeps each value under its `canonicalKey`, and 1.0.0-rc.4 had another one for texts. */
+function renewSetKeys(fields: ImportedPart['fields']): ImportedPart['fields'] {
+  const renew = (field: string): Map<string, unknown> =>
+    new Map(
+      Array.from((fields[field] as Map<string, unknown>).values(), (value) => [canonicalKey(value), value]),
+    );
+  return { ...fields, byKey: renew('byKey'), cleared: renew('cleared') };
+}
 
 /** Returns the next row of a table, if it belongs to the instance. */
 async function takeRow(cursor: Cursor, instance: Row): Promise<Row | undefined> {

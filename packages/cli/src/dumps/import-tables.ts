@@ -37,9 +37,10 @@ function hasRuns({ columns, importObstacle }: TableDescription): boolean {
 export function createLeftOutSource(file: DumpFile): Source {
   const { table } = file.dumped;
   const explain = (ended: unknown): string => {
-    if (!hasRuns(table)) return 'the dump has no types of their fields; store them with a script';
-    if (isMissing(ended)) return 'they are runs in flight; let them end in the old cluster, and dump again';
-    return 'they are runs that have ended; their results would be gone, and their IDs could start again';
+    if (!hasRuns(table)) return 'the dump has no types for that class; store its data with a script';
+    if (isMissing(ended))
+      return 'an import cannot continue a run in flight; let it end in the old cluster, and dump again';
+    return 'an import cannot store a run that has ended; its result would be gone, and its ID could start again';
   };
   return {
     machine: table.machine,
@@ -86,8 +87,8 @@ export function createGroupTableSource(file: DumpFile): Source {
     for (const [group, rows] of byGroup) {
       if (!withKeptReceivers.has(group)) yield { name, group, place: path, dumped, whole: rows };
       else {
-        const reason = 'some of their receivers exist with other data, and may have run them';
-        pass.leaveOut(name, `${reason}; if they have not, run \`decoraft import ${path}\``, rows.length);
+        const reason = 'a receiver exists with other data, and may have run its messages';
+        pass.leaveOut(name, `${reason}; if it has not, run \`decoraft import ${path}\``, rows.length);
       }
     }
   }
@@ -113,7 +114,8 @@ function findMessageObstacle(
 ): string | undefined {
   const { command, key, machine, sender } = message;
   const isToRun = isWorkflow({ operations: [...table.operations.values()] }) && command !== 'start';
-  if (isToRun || workflows.has(sender.split('/')[0]!)) return 'they belong to runs of workflows';
+  if (isToRun || workflows.has(sender.split('/')[0]!))
+    return 'an import cannot store the messages from or to a run of a workflow';
   if (hasKeys && key === undefined) {
     const problem = `a dump does not say which entities a sendEach of ${machine}.${command} has reached`;
     return `${problem}; let it end in the old cluster, or repeat it with \`decoraft machine each\``;
@@ -122,6 +124,6 @@ function findMessageObstacle(
     readImportedCall(table, key, message);
     return undefined;
   } catch (thrown) {
-    return `${machine} refuses them: ${getErrorMessageWithoutCode(thrown)}`;
+    return `${machine} refuses such a call: ${getErrorMessageWithoutCode(thrown)}`;
   }
 }

@@ -163,7 +163,7 @@ class Dumper {
       // A timer that is due may still wait in a mailbox.
       if (timer !== undefined && error === undefined)
         this.#addTimer({ group, key }, { ...message, id: timer, dueMs });
-      else this.#addMessage(group, message, error);
+      else if (error || !messages.ranges.isObsolete(message)) this.#addMessage(group, message, error);
     }
     for (const own of replica.features.groupTables.values()) {
       const table = this.#openGroupTable(own.name, own.rowType);
