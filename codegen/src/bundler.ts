@@ -38,6 +38,13 @@ const INLINE_MAP = /^\/\/# sourceMappingURL=data:application\/json;base64,(.*)\n
 /** `@scope/name/file.js` → `@scope/name`. */
 export const getPackageName = (specifier: string): string => /^(?:@[^/]*\/)?[^/]*/.exec(specifier)![0];
 
+/**
+ * Returns the path under which a project imports an installed file. `@decoraft/collections` and the like are links
+ * into the package `decoraft`. Releases and fingerprints must not depend on that layout.
+ */
+export const toLinkedPath = (path: string): string =>
+  path.replace(/node_modules\/decoraft\/packages\/(?!decoraft\/)/, 'node_modules/@decoraft/');
+
 /** Whether an import leads to Decoraft, whose own rules have a version of their own. */
 export function isDecoraft(specifier: string, isBuiltIn: boolean): boolean {
   return getPackageName(specifier) === 'decoraft' || (isBuiltIn && LAYER.test(specifier));

@@ -67,7 +67,7 @@ describe('the documentation', () => {
 
   it('explains each alert in the section of the runbook that the alert links to', () => {
     const page = 'docs/operations/runbook.md';
-    const rules = readFileSync(inRepository('packages/decoraft/monitoring/alerts.yml'), 'utf8');
+    const rules = readFileSync(inRepository('monitoring/alerts.yml'), 'utf8');
     const shipped = rules
       .split('- alert: ')
       .slice(1)
@@ -79,7 +79,7 @@ describe('the documentation', () => {
     const sections = PAGES.get(page)!.split(/^#+ /m);
     const explained = sections.flatMap((section) => {
       const [heading = ''] = section.split('\n');
-      const url = `node_modules/@decoraft/cli/${page}#${toAnchor(heading)}`;
+      const url = `node_modules/decoraft/${page}#${toAnchor(heading)}`;
       const alerts = section.matchAll(/^- `(Decoraft\w+)` \((\w+)\)/gm);
       return Array.from(alerts, ([, name, severity]) => ({ name, severity, url }));
     });

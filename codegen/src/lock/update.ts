@@ -129,7 +129,7 @@ function createUnreadableLock(path: string, error: unknown): Finding {
     subject: '',
     message: `${basename(path)} ${getErrorMessage(error)}`,
     remedy:
-      'Restore it from git, and generate again. If its format is newer, update @decoraft/cli; if it is older, delete the file.',
+      'Restore it from git, and generate again. If its format is newer, update Decoraft; if it is older, delete the file.',
   };
 }
 

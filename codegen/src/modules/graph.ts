@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { isBuiltin } from 'node:module';
 import { dirname, relative } from 'pathe';
 import { getCompilerOptionsFromTsConfig, ts } from 'ts-morph';
-import { getPackageName, isDecoraft, LAYER, listModuleFiles, resolveImports } from '../bundler.js';
+import { getPackageName, isDecoraft, LAYER, listModuleFiles, resolveImports, toLinkedPath } from '../bundler.js';
 import { findNearest } from '../project.js';
 import { type ModuleCache, readStamps } from './cache.js';
 import {
@@ -60,7 +60,7 @@ export interface GraphOptions extends Pick<OwnModuleOptions, 'isBuiltIn'> {
 
 /** Returns the path of a file in stacks. The directory of a package would depend on the package manager. */
 export const toSourceName = (path: string, root: string): string =>
-  relative(root, path).replace(INSTALLED, '');
+  toLinkedPath(relative(root, path)).replace(INSTALLED, '');
 
 /** Returns the specifier under which a node supplies a module; `undefined` if a release must contain it. */
 export function findExternal(

@@ -47,10 +47,8 @@ export class UsageError extends Error {
 }
 
 interface Manifest {
-  /** All Decoraft packages are released together with the same version. */
+  /** All parts of Decoraft have the same version. */
   readonly version: string;
-  /** Set by scripts/release.mjs. Absent in a clone, and in the packages that were packed from one. */
-  readonly isReleased?: true;
 }
 
 /** Reads the package.json of this package. */

@@ -1,4 +1,4 @@
-import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'pathe';
 import { fileURLToPath } from 'node:url';
 import { type CliCommand, EXIT, type ExitCode, type Terminal, UsageError } from './command.js';
@@ -30,14 +30,9 @@ async function run([code]: readonly string[], _: object, terminal: Terminal): Pr
   return EXIT.done;
 }
 
-/** In the published package, which contains a copy (scripts/copy-docs.mjs), and in the repository. */
-const DIRECTORIES = ['../docs/reference/', '../../../docs/reference/'];
-
 /** All entries by code, in the order of the pages. A code of both commands has both entries. */
 function readEntries(): ReadonlyMap<string, string> {
-  const paths = DIRECTORIES.map((path) => fileURLToPath(new URL(path, import.meta.url)));
-  const directory = paths.find((candidate) => existsSync(candidate));
-  if (directory === undefined) throw new Error(`the package is incomplete: ${paths[0]} is missing`);
+  const directory = fileURLToPath(new URL('../../../docs/reference/', import.meta.url));
   const entries = new Map<string, string>();
   const add = (code: string, entry: string): void => {
     const previous = entries.get(code);

@@ -1,14 +1,14 @@
 import { InvalidArgumentError } from 'commander';
 import { findLockPath, generate } from '@decoraft/codegen';
-import { getEngineInstallCommand } from 'decoraft/internal/storage';
 import { createSecret } from 'decoraft/server';
 import { existsSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join, normalize, relative } from 'pathe';
 import { fileURLToPath } from 'node:url';
 import { type Platform, PLATFORMS, readDeploymentFiles } from './deployment-files.js';
 import { write } from './generate.js';
-import { type CliCommand, EXIT, type ExitCode, readManifest, type Terminal } from './command.js';
+import { type CliCommand, EXIT, type ExitCode, type Terminal } from './command.js';
 import { resolveArgument } from './paths.js';
+import { findImageProblem, isUnused, mergeManifests, readProjectManifest } from './project-manifest.js';
 
 interface InitOptions extends Partial<Record<Platform, true>> {
   readonly name?: string;
@@ -22,11 +22,12 @@ export const initCommand: CliCommand<InitOptions> = {
       .description(
         'Creates a project: a machine, its generated client, a node, a script that starts three nodes, ' +
           'a script that calls them, and a test with simulated faults. Then prints the next steps. Writes ' +
-          'nothing if one of the files already exists.\n\n' +
-          'If the directory has a package.json, --docker, --kubernetes and --systemd add only their own ' +
+          'nothing if one of the files already exists. It completes a package.json that has Decoraft as a ' +
+          'dependency, and no scripts yet.\n\n' +
+          'In an existing project, --docker, --kubernetes and --systemd add only their own ' +
           'files, and keep those that exist. With --react, or if the project has the src/server/web.ts of that ' +
           'starter, they also deploy the page.\n\n' +
-          'Exits with 0 on success, 1 if files already exist, 2 for invalid arguments.',
+          'Exits with 0 on success, 1 if files already exist or an image could not install Decoraft, 2 for invalid arguments.',
       )
       .argument('[dir]', 'Default: the current directory.')
       .option(
@@ -54,14 +55,24 @@ async function run(
   const platforms = PLATFORMS.filter((platform) => options[platform]);
   const servesPage = isReact || existsSync(join(directory, 'src/server/web.ts'));
   const deployment = readDeploymentFiles(platforms, name, servesPage);
-  if (deployment.size > 0 && existsSync(join(directory, 'package.json'))) {
+  const manifest = readProjectManifest(directory);
+  const imageProblem = deployment.has('Dockerfile') ? findImageProblem(manifest, directory) : undefined;
+  if (imageProblem !== undefined) {
+    terminal.printError(imageProblem);
+    return EXIT.failed;
+  }
+  const isInstalled = manifest !== undefined && isUnused(manifest, directory);
+  if (deployment.size > 0 && manifest !== undefined && !isInstalled) {
     writeMissing(deployment, directory, terminal);
     terminal.print('The files expect src/node.ts to call startNode without id, peers and dataDir.');
     terminal.print('Before each build, run `npx decoraft release`, and commit its files.');
     return EXIT.done;
   }
-  const files = readTemplates({ name, version: readManifest().version }, isReact);
-  const existing = [...files.keys()].filter((path) => existsSync(join(directory, path)));
+  const files = readTemplates(name, isReact);
+  if (isInstalled) files.set('package.json', mergeManifests(manifest, files.get('package.json')!));
+  const existing = [...files.keys()].filter(
+    (path) => existsSync(join(directory, path)) && !(isInstalled && path === 'package.json'),
+  );
   if (existing.length > 0) {
     for (const path of existing)
       terminal.printError(`${toRelative(terminal, join(directory, path))}: already exists`);
@@ -74,12 +85,12 @@ async function run(
     terminal.print(`wrote ${toRelative(terminal, join(directory, path))}`);
   }
   writeMissing(deployment, directory, terminal);
-  // The machines of the React starter import a package, which is not installed yet. Vite generates their code.
+  // The machines of the React starter need Better Auth, which is not installed yet. Vite generates their code.
   if (!isReact) {
     const result = generate({ cwd: directory, lockPath: findLockPath(directory) });
     if (write(result, terminal) !== EXIT.done) return EXIT.failed;
   }
-  for (const line of nextSteps(directory, isReact, terminal)) terminal.print(line);
+  for (const line of nextSteps(directory, { isInstalled, isReact }, terminal)) terminal.print(line);
   if (deployment.size > 0)
     terminal.print('  npm run release     keeps the code; run it before each deployment');
   return EXIT.done;
@@ -94,15 +105,17 @@ function writeMissing(files: ReadonlyMap<string, string>, directory: string, ter
   }
 }
 
-function nextSteps(directory: string, isReact: boolean, terminal: Terminal): readonly string[] {
+function nextSteps(directory: string, { isInstalled, isReact }: { readonly isInstalled: boolean; readonly isReact: boolean }, terminal: Terminal): readonly string[] {
   const path = toRelative(terminal, directory);
   const enter = path === '' ? [] : [`  cd ${quotePath(path)}`];
-  const create = `  npm run create -- ${quotePath(directory)}   in the clone of Decoraft: installs it`;
   return [
     '',
     'Next:',
-    // For a version that was never published, `npm install` could download a stranger's packages.
-    ...(readManifest().isReleased ? [...enter, ...listInstallSteps()] : [create, ...enter]),
+    ...enter,
+    // The name alone would download a stranger's package from the registry.
+    isInstalled
+      ? '  npm install         installs TypeScript and the other tools'
+      : '  npm install SOURCE  installs all; SOURCE is the tarball or the git URL of Decoraft',
     ...(isReact
       ? [
           '  npm test            tests the machines and their access rules',
@@ -115,13 +128,6 @@ function nextSteps(directory: string, isReact: boolean, terminal: Terminal): rea
           '  npm run client      calls the cluster; run it in another terminal',
         ]),
   ];
-}
-
-/** The sample has entities, and npm only installs RocksDB on the versions of Node.js that it declares. */
-function listInstallSteps(): readonly string[] {
-  const [major = 0, minor = 0] = process.versions.node.split('.').map(Number);
-  const isDeclared = major >= 24 || (major === 22 && minor >= 18);
-  return isDeclared ? ['  npm install'] : ['  npm install', `  ${getEngineInstallCommand()}`];
 }
 
 /** Quotes a path in a way that every shell accepts. */
@@ -150,16 +156,8 @@ function getPackageName(folder: string): string {
   return PACKAGE_NAME.test(name) ? name : 'cluster';
 }
 
-/** Values for `{{name}}` and `{{version}}` in templates. */
-interface TemplateValues {
-  /** Name of the new package. */
-  readonly name: string;
-  /** Version of Decoraft. */
-  readonly version: string;
-}
-
 /** Returns the files of a new project by path, with all values inserted. */
-function readTemplates(values: TemplateValues, isReact = false): ReadonlyMap<string, string> {
+function readTemplates(name: string, isReact: boolean): Map<string, string> {
   const directory = fileURLToPath(
     new URL(isReact ? '../templates-react/' : '../templates/', import.meta.url),
   );
@@ -168,7 +166,7 @@ function readTemplates(values: TemplateValues, isReact = false): ReadonlyMap<str
     .map((path) => normalize(path))
     .toSorted();
   return new Map(
-    paths.map((path) => [getOutputName(path), fill(readFileSync(join(directory, path), 'utf8'), values)]),
+    paths.map((path) => [getOutputName(path), fill(readFileSync(join(directory, path), 'utf8'), name)]),
   );
 }
 
@@ -186,9 +184,6 @@ function getOutputName(path: string): string {
   return OUTPUT_NAMES.get(path) ?? path;
 }
 
-function fill(text: string, values: TemplateValues): string {
-  return text
-    .replaceAll('{{name}}', values.name)
-    .replaceAll('{{version}}', values.version)
-    .replaceAll('{{secret}}', createSecret);
+function fill(text: string, name: string): string {
+  return text.replaceAll('{{name}}', name).replaceAll('{{secret}}', createSecret);
 }

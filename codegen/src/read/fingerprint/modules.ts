@@ -4,7 +4,7 @@ import { hashSource, type Sources } from 'decoraft/internal/protocol';
 import { existsSync, readFileSync, statSync } from 'node:fs';
 import { dirname, isAbsolute } from 'pathe';
 import { ts } from 'ts-morph';
-import { getPackageName, listModuleFiles } from '../../bundler.js';
+import { getPackageName, listModuleFiles, toLinkedPath } from '../../bundler.js';
 import { digest } from '../../digest.js';
 import { findNearest } from '../../project.js';
 import { spell } from './syntax.js';
@@ -73,7 +73,7 @@ function readModule(specifier: string, importer: string): ReadModule {
     // A package from git or from a local folder may have the line ends of this computer.
     const texts = paths.map((path) => readFileSync(path, 'utf8').replaceAll('\r\n', '\n'));
     const libraries = paths.map((path) =>
-      path.includes(INSTALLED) ? getPackageName(path.split(INSTALLED).at(-1)!) : path,
+      path.includes(INSTALLED) ? getPackageName(toLinkedPath(path).split(INSTALLED).at(-1)!) : path,
     );
     const hashes = paths.map((path, at) => {
       const text = texts[at]!;

@@ -4,7 +4,7 @@ ARG NODE_VERSION=22.24.0
 # The whole project. Operators run `npx decoraft` in this stage, because the final image lacks that command.
 FROM node:${NODE_VERSION}-slim AS build
 WORKDIR /app
-# Before `npm ci`, because package.json may name tarballs in vendor/.
+# Before `npm ci`, because package.json names the tarball of Decoraft.
 COPY . .
 RUN npm ci
 # Fails for stale generated files too. Run `npx decoraft release` before the build, and commit its files.

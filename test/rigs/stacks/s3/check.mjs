@@ -239,7 +239,7 @@ function expectAlert({ directory, nodes }, scrapes) {
       exp_samples: [{ labels: '{}', value }],
     })),
   };
-  const [file, rules] = [join(directory, 'test.json'), join(ROOT, 'packages/decoraft/monitoring/alerts.yml')];
+  const [file, rules] = [join(directory, 'test.json'), join(ROOT, 'monitoring/alerts.yml')];
   writeFileSync(file, JSON.stringify({ rule_files: [rules], evaluation_interval: '15s', tests: [unit] }));
   execFileSync('promtool', ['test', 'rules', file], { stdio: 'inherit' });
 }

@@ -40,7 +40,6 @@ export { assertKnownFormat, findEarlierEntries, findEarlierSnapshot } from './ea
 export { getGroupDirectory, listStoredGroups, readLog } from './inspection/read-log.js';
 export type { LockState } from './directory-lock.js';
 export { crc32 } from './checksum.js';
-export { getEngineInstallCommand } from './rows/engine.js';
 export { RowDirectory } from './rows/row-directory.js';
 export { type ExportedSnapshot, exportSnapshot } from './snapshots/export.js';
 export { isObjectStore, type ObjectStore, type PutOptions } from './objects/object-store.js';

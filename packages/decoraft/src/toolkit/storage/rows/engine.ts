@@ -80,7 +80,9 @@ async function load(): Promise<OpenEngine> {
     engine.config({ occValidation: 'serial', writeBufferManagerSize: WRITE_BUFFER_BYTES });
     return (path, options) => engine.open(toEnginePath(path), { ...getOptions(), ...options });
   } catch (cause) {
-    const command = getEngineInstallCommand();
+    // The binary is missing if `scripts/install-engine.mjs` has not run on this platform. Saved as a dependency, it
+    // would break the other platforms.
+    const command = `npm install --no-save ${PACKAGE}-${getPlatform()}@${VERSION}`;
     const message = `entities and tables need RocksDB, which did not load: ${getErrorMessage(cause)}; run \`${command}\``;
     throw new DecoraftError('Unimplemented', message, { cause });
   }
@@ -134,11 +136,6 @@ export async function probeEnginePath(folder: string): Promise<void> {
 function createPathError(path: string, problem: string): DecoraftError {
   const message = `RocksDB cannot use ${path} on Windows, because the path has ${problem}; choose a directory such as C:\\data`;
   return new DecoraftError('InvalidArgument', message);
-}
-
-/** npm skips both packages on Node.js 20 unless they are named. Saved, the binary would break other platforms. */
-export function getEngineInstallCommand(): string {
-  return `npm install --no-save ${PACKAGE}@${VERSION} ${PACKAGE}-${getPlatform()}@${VERSION}`;
 }
 
 /** Returns bounds that the binding can take. They may include rows outside of the range. */

@@ -10,7 +10,7 @@ groups:
         annotations:
           summary: 'Prometheus cannot reach {{ $labels.instance }}.'
           description: 'Read the last lines of its log, then start it. If its disk is lost, replace it. Restart no other node in the meantime.'
-          runbook_url: 'node_modules/@decoraft/cli/docs/operations/runbook.md#a-node-does-not-respond'
+          runbook_url: 'node_modules/decoraft/docs/operations/runbook.md#a-node-does-not-respond'
 
       - alert: DecoraftMemberUnreachable
         expr: max without (instance, pod) (decoraft_peer_up == 0)
@@ -20,7 +20,7 @@ groups:
         annotations:
           summary: 'Member {{ $labels.peer }} of group {{ $labels.group }} does not respond to another member.'
           description: 'Run `decoraft status`. If the member runs, check names, firewalls and the secret: the logs of the others name the reason. If it is gone for good, run `decoraft member remove ID`.'
-          runbook_url: 'node_modules/@decoraft/cli/docs/operations/runbook.md#a-node-does-not-respond'
+          runbook_url: 'node_modules/decoraft/docs/operations/runbook.md#a-node-does-not-respond'
 
       - alert: DecoraftQuorumLost
         expr: decoraft_voters_up * 2 <= (decoraft_voters > 0)
@@ -30,7 +30,7 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} reaches no majority of group {{ $labels.group }}.'
           description: 'If one node reports it, repair the network of that node. If all do, commands fail: start the missing nodes with their disks. Only if those are lost, use `member force-new-cluster` or a backup.'
-          runbook_url: 'node_modules/@decoraft/cli/docs/operations/runbook.md#the-cluster-has-no-leader'
+          runbook_url: 'node_modules/decoraft/docs/operations/runbook.md#the-cluster-has-no-leader'
 
       - alert: DecoraftNoLeader
         expr: decoraft_has_leader == 0
@@ -40,7 +40,7 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} has no leader in group {{ $labels.group }}.'
           description: '`/readyz` of that node says what it waits for, or why it has stopped. If all voters are reachable, elections take too long: look for slow disks and busy processors.'
-          runbook_url: 'node_modules/@decoraft/cli/docs/operations/runbook.md#the-cluster-has-no-leader'
+          runbook_url: 'node_modules/decoraft/docs/operations/runbook.md#the-cluster-has-no-leader'
 
       - alert: DecoraftFrequentLeaderChanges
         expr: increase(decoraft_leader_changes_total[15m]) >= 4
@@ -49,7 +49,7 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} has seen frequent leader changes in group {{ $labels.group }}.'
           description: 'A rolling restart of five nodes can cause this. Otherwise compare event-loop delay, disk flushes and round trips with the election timeout of 500 ms. Remove the cause, such as a processor limit, or raise `electionTicks`.'
-          runbook_url: 'node_modules/@decoraft/cli/docs/operations/runbook.md#the-leader-keeps-changing'
+          runbook_url: 'node_modules/decoraft/docs/operations/runbook.md#the-leader-keeps-changing'
 
       - alert: DecoraftSlowCommits
         expr: histogram_quantile(0.99, rate(decoraft_commit_duration_seconds_bucket[5m])) > 0.25
@@ -59,7 +59,7 @@ groups:
         annotations:
           summary: 'Commits of group {{ $labels.group }} on {{ $labels.instance }} are slow.'
           description: 'A commit needs a disk flush, a round trip and the commands before it. Find the slow one on the dashboard. If only the leader is slow, run `decoraft member transfer`.'
-          runbook_url: 'node_modules/@decoraft/cli/docs/operations/runbook.md#all-commands-are-slow'
+          runbook_url: 'node_modules/decoraft/docs/operations/runbook.md#all-commands-are-slow'
 
       - alert: DecoraftSlowDisk
         expr: histogram_quantile(0.99, rate(decoraft_fdatasync_duration_seconds_bucket[5m])) > 0.5
@@ -69,7 +69,7 @@ groups:
         annotations:
           summary: 'The disk of {{ $labels.instance }} is slow.'
           description: 'Put the data directory on its own SSD. On a cloud volume, check the limit of operations per second.'
-          runbook_url: 'node_modules/@decoraft/cli/docs/operations/runbook.md#a-disk-is-slow-or-hangs'
+          runbook_url: 'node_modules/decoraft/docs/operations/runbook.md#a-disk-is-slow-or-hangs'
 
       - alert: DecoraftNodeSick
         expr: max without (group) (decoraft_sick) == 1
@@ -79,7 +79,7 @@ groups:
         annotations:
           summary: 'The disk of {{ $labels.instance }} is full, hangs, or is much slower than the others.'
           description: 'The node avoids leadership until its disk works. Check its volume, or replace the node. Restart no other node in the meantime.'
-          runbook_url: 'node_modules/@decoraft/cli/docs/operations/runbook.md#a-disk-is-slow-or-hangs'
+          runbook_url: 'node_modules/decoraft/docs/operations/runbook.md#a-disk-is-slow-or-hangs'
 
       - alert: DecoraftSlowCommand
         expr: histogram_quantile(0.99, rate(decoraft_method_duration_seconds_bucket{kind="cmd"}[5m])) > 0.1
@@ -89,7 +89,7 @@ groups:
         annotations:
           summary: '{{ $labels.machine }}.{{ $labels.method }} is slow on {{ $labels.instance }}.'
           description: 'The method blocks every node while it runs. Check that `NODE_ENV` is `production`. Then split the work into smaller commands, for example with timers.'
-          runbook_url: 'node_modules/@decoraft/cli/docs/operations/runbook.md#one-method-is-slow'
+          runbook_url: 'node_modules/decoraft/docs/operations/runbook.md#one-method-is-slow'
 
       - alert: DecoraftCallExceededLimit
         expr: min without (instance, pod) (decoraft_fault_age_seconds) < 900
@@ -98,7 +98,7 @@ groups:
         annotations:
           summary: '{{ $labels.method }} has run out of time, memory or stack in group {{ $labels.group }}.'
           description: 'Run `decoraft group faults`, or open Faults in the console, to see the call with its arguments and its stack. The call has changed nothing. Correct the code, and release it.'
-          runbook_url: 'node_modules/@decoraft/cli/docs/operations/runbook.md#a-method-fails-with-resourceexhausted'
+          runbook_url: 'node_modules/decoraft/docs/operations/runbook.md#a-method-fails-with-resourceexhausted'
 
       - alert: DecoraftCallUndecided
         expr: max without (instance, pod) (decoraft_undecided_index > 0 and decoraft_undecided_index == decoraft_undecided_index offset 1m)
@@ -107,7 +107,7 @@ groups:
         annotations:
           summary: 'Group {{ $labels.group }} runs no commands until entry {{ $value | printf "%.0f" }} is decided.'
           description: 'Run `decoraft group faults` to see the call with its arguments and its stack. Start the missing nodes with their disks. If that is impossible or does not help, `decoraft group skip` says what a skip may lose.'
-          runbook_url: 'node_modules/@decoraft/cli/docs/operations/runbook.md#one-call-blocks-all-commands'
+          runbook_url: 'node_modules/decoraft/docs/operations/runbook.md#one-call-blocks-all-commands'
 
       - alert: DecoraftApplyBehind
         expr: decoraft_commit_index - decoraft_applied_index > 5000
@@ -117,7 +117,7 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} has not applied {{ $value }} committed entries of group {{ $labels.group }}.'
           description: 'After a start, wait while the number falls. Otherwise the processor or the disk of this node is slower than those of the others.'
-          runbook_url: 'node_modules/@decoraft/cli/docs/operations/runbook.md#a-node-lags'
+          runbook_url: 'node_modules/decoraft/docs/operations/runbook.md#a-node-lags'
 
       - alert: DecoraftFollowerBehind
         expr: decoraft_peer_lag_entries > 10000
@@ -127,7 +127,7 @@ groups:
         annotations:
           summary: 'Member {{ $labels.peer }} lacks {{ $value }} entries of group {{ $labels.group }}.'
           description: 'Restart no other node: commands could wait until this one has caught up. Check its disk and network. `decoraft status` shows why a snapshot cannot be sent.'
-          runbook_url: 'node_modules/@decoraft/cli/docs/operations/runbook.md#a-node-lags'
+          runbook_url: 'node_modules/decoraft/docs/operations/runbook.md#a-node-lags'
 
       - alert: DecoraftReplicasDiverged
         expr: decoraft_divergence or ignoring (cause) decoraft_diverged > 0
@@ -136,7 +136,7 @@ groups:
         annotations:
           summary: 'The replicas of group {{ $labels.group }} have differed. {{ $labels.cause }}'
           description: 'A node that differs usually copies the right state by itself. Run `decoraft status`: it names the code to correct, or a decision that you must make.'
-          runbook_url: 'node_modules/@decoraft/cli/docs/operations/runbook.md#nodes-return-different-answers'
+          runbook_url: 'node_modules/decoraft/docs/operations/runbook.md#nodes-return-different-answers'
 
       - alert: DecoraftDiskSpaceLow
         expr: min without (group) (decoraft_disk_free_bytes / decoraft_disk_size_bytes) < 0.15
@@ -146,7 +146,7 @@ groups:
         annotations:
           summary: 'The disk of {{ $labels.instance }} is almost full.'
           description: 'Enlarge the volume. Never delete files in a data directory. A node with a full disk loses nothing, and continues when there is space.'
-          runbook_url: 'node_modules/@decoraft/cli/docs/operations/runbook.md#the-disk-fills'
+          runbook_url: 'node_modules/decoraft/docs/operations/runbook.md#the-disk-fills'
 
       - alert: DecoraftDescriptorsLow
         expr: (process_open_fds / process_max_fds > 0.75 and decoraft_descriptor_shortages_total) or increase(decoraft_descriptor_shortages_total[10m]) > 0
@@ -156,7 +156,7 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} is running out of file descriptors.'
           description: 'Raise the limit of open files, or find the leak in your code. Near the limit, the node refuses new users and postpones snapshots.'
-          runbook_url: 'node_modules/@decoraft/cli/docs/operations/runbook.md#a-node-runs-out-of-file-descriptors'
+          runbook_url: 'node_modules/decoraft/docs/operations/runbook.md#a-node-runs-out-of-file-descriptors'
 
       - alert: DecoraftUserNearQuota
         expr: max without (instance, pod) (decoraft_users_near_quota > 0)
@@ -166,7 +166,7 @@ groups:
         annotations:
           summary: 'A user of group {{ $labels.group }} is at or near a quota.'
           description: 'At the quota, its commands that add data fail. The console names the user. Raise its quota, give the nodes more room, or revoke it.'
-          runbook_url: 'node_modules/@decoraft/cli/docs/operations/runbook.md#a-user-is-near-a-quota'
+          runbook_url: 'node_modules/decoraft/docs/operations/runbook.md#a-user-is-near-a-quota'
 
       - alert: DecoraftNearlyFull
         expr: max without (group) (decoraft_space_used_bytes / decoraft_space_quota_bytes) > 0.75
@@ -176,7 +176,7 @@ groups:
         annotations:
           summary: 'The {{ $labels.resource }} of {{ $labels.instance }} is near its quota.'
           description: 'At the quota, commands that add data fail with NoSpace. Delete data, move it to entities, or raise --max-old-space-size or maxSnapshotBytes.'
-          runbook_url: 'node_modules/@decoraft/cli/docs/operations/runbook.md#the-memory-fills'
+          runbook_url: 'node_modules/decoraft/docs/operations/runbook.md#the-memory-fills'
 
       - alert: DecoraftFull
         expr: max without (group) (decoraft_space_full) == 1
@@ -186,7 +186,7 @@ groups:
         annotations:
           summary: 'The {{ $labels.resource }} of {{ $labels.instance }} has reached its quota.'
           description: 'Commands that add data fail with NoSpace. Reads and deletions work. Delete data, or restart the nodes one by one with a larger --max-old-space-size or maxSnapshotBytes.'
-          runbook_url: 'node_modules/@decoraft/cli/docs/operations/runbook.md#the-memory-fills'
+          runbook_url: 'node_modules/decoraft/docs/operations/runbook.md#the-memory-fills'
 
       - alert: DecoraftDiskNearlyFull
         expr: min without (group) (decoraft_disk_free_bytes / decoraft_disk_needed_bytes) < 2
@@ -196,7 +196,7 @@ groups:
         annotations:
           summary: 'The disk of {{ $labels.instance }} will soon lack room for snapshots.'
           description: 'Enlarge the volume, or delete data or the files of other programs.'
-          runbook_url: 'node_modules/@decoraft/cli/docs/operations/runbook.md#the-disk-fills'
+          runbook_url: 'node_modules/decoraft/docs/operations/runbook.md#the-disk-fills'
 
       - alert: DecoraftDiskFull
         expr: min without (group) (decoraft_disk_free_bytes / decoraft_disk_needed_bytes) < 1
@@ -206,7 +206,7 @@ groups:
         annotations:
           summary: 'The disk of {{ $labels.instance }} is so full that commands cannot add data.'
           description: 'Reads and deletions work. Enlarge the volume, or delete data. Never delete files in a data directory. The refusals end by themselves.'
-          runbook_url: 'node_modules/@decoraft/cli/docs/operations/runbook.md#the-disk-fills'
+          runbook_url: 'node_modules/decoraft/docs/operations/runbook.md#the-disk-fills'
 
       - alert: DecoraftHistoryOverdue
         expr: decoraft_history_age_seconds > decoraft_history_max_age_seconds
@@ -216,7 +216,7 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} keeps deleted data of group {{ $labels.group }} for too long.'
           description: 'The log of the node names the step that waits or fails. Free disk space, restore the majority of the group, or raise maxHistoryMs.'
-          runbook_url: 'node_modules/@decoraft/cli/docs/operations/runbook.md#deleted-data-is-kept-too-long'
+          runbook_url: 'node_modules/decoraft/docs/operations/runbook.md#deleted-data-is-kept-too-long'
 
       - alert: DecoraftBackupOverdue
         expr: decoraft_backup_overdue_seconds > 0
@@ -226,7 +226,7 @@ groups:
         annotations:
           summary: 'The backup of group {{ $labels.group }} keeps deleted data for too long.'
           description: 'The log of the leader has the reason. Check that the nodes may delete objects, and that their snapshots reach the store.'
-          runbook_url: 'node_modules/@decoraft/cli/docs/operations/runbook.md#deleted-data-is-kept-too-long'
+          runbook_url: 'node_modules/decoraft/docs/operations/runbook.md#deleted-data-is-kept-too-long'
 
       - alert: DecoraftBackupOld
         expr: time() - max without (instance, pod) (max_over_time(decoraft_backup_timestamp_seconds[14d])) > 25 * 3600
@@ -235,7 +235,7 @@ groups:
         annotations:
           summary: 'The last backup of group {{ $labels.group }} is older than 25 hours.'
           description: 'Run `decoraft backup create`, and repair the scheduled job. Watch its exit code too: nodes cannot tell whether a backup was stored.'
-          runbook_url: 'node_modules/@decoraft/cli/docs/operations/runbook.md#the-scheduled-backup-has-not-run'
+          runbook_url: 'node_modules/decoraft/docs/operations/runbook.md#the-scheduled-backup-has-not-run'
 
       - alert: DecoraftBackupBehind
         expr: max without (instance, pod) (decoraft_backup_age_seconds) > 60
@@ -245,7 +245,7 @@ groups:
         annotations:
           summary: 'The continuous backup of group {{ $labels.group }} is {{ $value | humanizeDuration }} old.'
           description: 'Commands still work, but a restore would lack the latest ones. The log of the leader has the reason: check the bucket, the credentials and the network. The backup continues by itself.'
-          runbook_url: 'node_modules/@decoraft/cli/docs/operations/runbook.md#the-continuous-backup-lags'
+          runbook_url: 'node_modules/decoraft/docs/operations/runbook.md#the-continuous-backup-lags'
 
       - alert: DecoraftCertificateExpiring
         expr: decoraft_certificate_remaining_seconds{source="file"} < 7 * 86400 or decoraft_certificate_remaining_seconds < 6 * 3600
@@ -255,7 +255,7 @@ groups:
         annotations:
           summary: 'A certificate of {{ $labels.instance }} expires soon.'
           description: 'Renew the files of `tls`; the node reloads them. Certificates from the secret renew themselves at half their life: check the clock and the log of the node.'
-          runbook_url: 'node_modules/@decoraft/cli/docs/operations/runbook.md#a-certificate-expires'
+          runbook_url: 'node_modules/decoraft/docs/operations/runbook.md#a-certificate-expires'
 
   # Every node reports these measures. The rules read those of the leader, because other nodes may lag.
   - name: decoraft-jobs
@@ -268,7 +268,7 @@ groups:
         annotations:
           summary: 'Queue {{ $labels.queue }} has {{ $value }} failed items.'
           description: 'Read their errors with `decoraft work queues NAME failed` or in the console. Remove the cause, then add `--retry`, or `--remove`.'
-          runbook_url: 'node_modules/@decoraft/cli/docs/operations/runbook.md#a-queue-has-failed-items'
+          runbook_url: 'node_modules/decoraft/docs/operations/runbook.md#a-queue-has-failed-items'
 
       - alert: DecoraftQueueStalled
         expr: max without (instance, pod) ((decoraft_queue_oldest_ready_seconds > 900 unless decoraft_queue_paused == 1) and on (job, instance, group) decoraft_is_leader == 1)
@@ -277,7 +277,7 @@ groups:
         annotations:
           summary: 'An item of queue {{ $labels.queue }} has waited for a worker for over 15 minutes.'
           description: 'Run `decoraft work queues NAME`. Without workers, start them. Otherwise add workers, or raise `concurrency`, `maxInFlight` or `rateLimit`.'
-          runbook_url: 'node_modules/@decoraft/cli/docs/operations/runbook.md#a-queue-does-not-move'
+          runbook_url: 'node_modules/decoraft/docs/operations/runbook.md#a-queue-does-not-move'
 
       - alert: DecoraftCronFailing
         expr: max without (instance, pod) ((decoraft_cron_failing == 1) and on (job, instance, group) decoraft_is_leader == 1)
@@ -286,7 +286,7 @@ groups:
         annotations:
           summary: 'Runs of schedule {{ $labels.schedule }} fail.'
           description: 'Read the errors with `decoraft work cron NAME` or in the console. Remove the cause, then add `--run`: a failed run is not repeated by itself.'
-          runbook_url: 'node_modules/@decoraft/cli/docs/operations/runbook.md#a-cron-job-fails-or-is-late'
+          runbook_url: 'node_modules/decoraft/docs/operations/runbook.md#a-cron-job-fails-or-is-late'
 
       - alert: DecoraftCronLate
         expr: max without (instance, pod) ((decoraft_cron_late_seconds > 300) and on (job, instance, group) decoraft_is_leader == 1)
@@ -295,7 +295,7 @@ groups:
         annotations:
           summary: 'The next run of schedule {{ $labels.schedule }} is over 5 minutes late.'
           description: 'Run `decoraft work cron NAME`. Either the previous run has not ended, or no process schedules the job. If the job is no longer needed, add `--remove`.'
-          runbook_url: 'node_modules/@decoraft/cli/docs/operations/runbook.md#a-cron-job-fails-or-is-late'
+          runbook_url: 'node_modules/decoraft/docs/operations/runbook.md#a-cron-job-fails-or-is-late'
 
       - alert: DecoraftCronMissedRuns
         expr: max without (instance, pod) ((decoraft_cron_since_missed_seconds < 3600) and on (job, instance, group) decoraft_is_leader == 1)
@@ -304,7 +304,7 @@ groups:
         annotations:
           summary: 'Schedule {{ $labels.schedule }} has skipped runs within the last hour.'
           description: '`decoraft work cron NAME` shows the first skipped due time. No process was running, or a run took longer than the interval. Add `--run` if the work is still needed.'
-          runbook_url: 'node_modules/@decoraft/cli/docs/operations/runbook.md#a-cron-job-fails-or-is-late'
+          runbook_url: 'node_modules/decoraft/docs/operations/runbook.md#a-cron-job-fails-or-is-late'
 
       - alert: DecoraftSubscriptionBehind
         expr: max without (instance, pod) ((decoraft_named_subscription_lag_seconds > 300 or decoraft_named_subscription_used_ratio > 0.5) and on (job, instance, group) decoraft_is_leader == 1)
@@ -314,7 +314,7 @@ groups:
         annotations:
           summary: 'Subscription {{ $labels.subscription }} lags by over 5 minutes, or is half full.'
           description: 'The console shows its consumers under Sessions. Start one, or read the errors of its handler in its log. When it is full, commands fail or events are lost. If it is no longer needed, delete it.'
-          runbook_url: 'node_modules/@decoraft/cli/docs/operations/runbook.md#an-export-lags'
+          runbook_url: 'node_modules/decoraft/docs/operations/runbook.md#an-export-lags'
 
       - alert: DecoraftSubscriptionOverflowed
         expr: max without (instance, pod) ((decoraft_named_subscription_overflowed == 1) and on (job, instance, group) decoraft_is_leader == 1)
@@ -323,7 +323,7 @@ groups:
         annotations:
           summary: 'Subscription {{ $labels.subscription }} has lost events.'
           description: 'Its receiver lacks everything after the position in the console. Delete the subscription, create it again, and copy the current state to the receiver.'
-          runbook_url: 'node_modules/@decoraft/cli/docs/operations/runbook.md#an-export-has-lost-events'
+          runbook_url: 'node_modules/decoraft/docs/operations/runbook.md#an-export-has-lost-events'
 
       - alert: DecoraftDeploymentBlocked
         expr: max by (job, group) ((decoraft_index_failed > 0 or decoraft_upgrades_failed > 0) and on (job, instance, group) decoraft_is_leader == 1)
@@ -333,7 +333,7 @@ groups:
         annotations:
           summary: 'Group {{ $labels.group }} cannot switch to a new release, and keeps running the old one.'
           description: 'Run `decoraft status` to see the duplicates or the error. Correct that data, or deploy a corrected release.'
-          runbook_url: 'node_modules/@decoraft/cli/docs/operations/runbook.md#a-deployment-does-not-finish'
+          runbook_url: 'node_modules/decoraft/docs/operations/runbook.md#a-deployment-does-not-finish'
 
       - alert: DecoraftDeadLetters
         expr: max without (instance, pod) ((decoraft_dead_letters > 0) and on (job, instance, group) decoraft_is_leader == 1)
@@ -342,7 +342,7 @@ groups:
         annotations:
           summary: '{{ $value }} messages or timers of group {{ $labels.group }} have failed.'
           description: 'Run `decoraft work messages` to see their errors. Remove the cause, then retry or discard them.'
-          runbook_url: 'node_modules/@decoraft/cli/docs/operations/runbook.md#messages-or-timers-fail-or-wait'
+          runbook_url: 'node_modules/decoraft/docs/operations/runbook.md#messages-or-timers-fail-or-wait'
 
       - alert: DecoraftMessagesWaiting
         expr: max without (instance, pod) ((decoraft_messages_waiting > 0) and on (job, instance, group) decoraft_is_leader == 1)
@@ -352,7 +352,7 @@ groups:
         annotations:
           summary: '{{ $value }} messages or timers of group {{ $labels.group }} wait.'
           description: 'Run `decoraft work messages` to see what they wait for. They run by themselves when the cause is gone.'
-          runbook_url: 'node_modules/@decoraft/cli/docs/operations/runbook.md#messages-or-timers-fail-or-wait'
+          runbook_url: 'node_modules/decoraft/docs/operations/runbook.md#messages-or-timers-fail-or-wait'
 
       - alert: DecoraftMachinePaused
         expr: max without (instance, pod) ((decoraft_machine_paused == 1) and on (job, instance, group) decoraft_is_leader == 1)
@@ -362,7 +362,7 @@ groups:
         annotations:
           summary: 'The timers, messages and runs of {{ $labels.machine }} in group {{ $labels.group }} are paused.'
           description: 'An operator or a restore has paused them. Run `decoraft machine resume` with the name of the machine when its code and data are right.'
-          runbook_url: 'node_modules/@decoraft/cli/docs/operations/runbook.md#a-machine-is-paused'
+          runbook_url: 'node_modules/decoraft/docs/operations/runbook.md#a-machine-is-paused'
 
       - alert: DecoraftWorkflowPaused
         expr: max without (instance, pod) ((decoraft_workflow_paused_runs > 0) and on (job, instance, group) decoraft_is_leader == 1)
@@ -372,7 +372,7 @@ groups:
         annotations:
           summary: 'Workflow {{ $labels.machine }} has {{ $value }} paused runs.'
           description: 'Run `decoraft work runs list MACHINE --state paused` to see the reasons. After a bug, deploy the correction, and move the runs to it with `decoraft work runs upgrade`.'
-          runbook_url: 'node_modules/@decoraft/cli/docs/operations/runbook.md#runs-of-a-workflow-are-paused'
+          runbook_url: 'node_modules/decoraft/docs/operations/runbook.md#runs-of-a-workflow-are-paused'
 
       - alert: DecoraftWorkflowStuck
         expr: max without (instance, pod) ((decoraft_workflow_stuck_runs > 0) and on (job, instance, group) decoraft_is_leader == 1)
@@ -382,7 +382,7 @@ groups:
         annotations:
           summary: 'Workflow {{ $labels.machine }} has {{ $value }} stuck runs.'
           description: 'Run `decoraft machine dashboard MACHINE`, or open the console, to see their steps and last failures. Repair the service, and the runs continue by themselves.'
-          runbook_url: 'node_modules/@decoraft/cli/docs/operations/runbook.md#runs-of-a-workflow-are-stuck'
+          runbook_url: 'node_modules/decoraft/docs/operations/runbook.md#runs-of-a-workflow-are-stuck'
 
       - alert: DecoraftDashboardFailing
         expr: max without (instance, pod) ((decoraft_dashboard_up == 0) and on (job, instance, group) decoraft_is_leader == 1)
@@ -392,4 +392,4 @@ groups:
         annotations:
           summary: 'The problems and metrics of machine {{ $labels.machine }} are incomplete.'
           description: '`decoraft machine dashboard` shows the error. Other alerts may be silent meanwhile. Finish a pending upgrade, or correct the dashboard of the machine.'
-          runbook_url: 'node_modules/@decoraft/cli/docs/operations/runbook.md#a-dashboard-fails'
+          runbook_url: 'node_modules/decoraft/docs/operations/runbook.md#a-dashboard-fails'
