@@ -1,25 +1,23 @@
 /**
- * Packs every published package like npm, and checks with publint and attw that Node, bundlers and compilers
+ * Packs Decoraft, and checks with publint and attw that Node, bundlers and compilers
  * can resolve everything that its package.json declares.
  */
 import { checkPackage, createPackageFromTarballData } from '@arethetypeswrong/core';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { basename, join } from 'node:path';
+import { join } from 'node:path';
 import { publint } from 'publint';
 import { formatMessage } from 'publint/utils';
-import { pack, PACKAGES } from './workspace.mjs';
+import { pack } from './workspace.mjs';
 
 /** All packages are ES modules. Every supported Node.js can `require` them, which attw does not assume. */
 const HARMLESS = 'CJSResolvesToESM';
 
 const scratch = mkdtempSync(join(tmpdir(), 'decoraft-pack-'));
-for (const { path } of pack(Object.keys(PACKAGES), scratch)) {
-  const tarball = new Uint8Array(readFileSync(path));
-  for (const problem of [...(await findManifestProblems(tarball)), ...(await findTypeProblems(tarball))]) {
-    console.log(`${basename(path)}: ${problem}`);
-    process.exitCode = 1;
-  }
+const packed = new Uint8Array(readFileSync(pack(scratch)));
+for (const problem of [...(await findManifestProblems(packed)), ...(await findTypeProblems(packed))]) {
+  console.log(problem);
+  process.exitCode = 1;
 }
 rmSync(scratch, { recursive: true, force: true });
 

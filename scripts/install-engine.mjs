@@ -19,9 +19,15 @@ const binary = `${ENGINE}-${getPlatform()}`;
 if (binary in versions && !isInstalled()) {
   const wanted = `${binary}@${versions[binary]}`;
   const flags = '--prefix . --no-global --no-save --no-audit --ignore-scripts --prefer-offline';
-  const { status } = spawnSync(`npm install ${flags} ${wanted}`, { cwd: folder, shell: true, stdio: 'inherit' });
+  const { status } = spawnSync(`npm install ${flags} ${wanted}`, {
+    cwd: folder,
+    shell: true,
+    stdio: 'inherit',
+  });
   if (status !== 0) {
-    console.error(`decoraft: npm could not install ${wanted} in ${folder}; fix the error above, and install again`);
+    console.error(
+      `decoraft: npm could not install ${wanted} in ${folder}; fix the error above, and install again`,
+    );
     process.exitCode = 1;
   }
 }

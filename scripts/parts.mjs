@@ -28,7 +28,7 @@ export const DRILLS = {
     'the starter, attacked by 20 accounts and 2,000 visitors',
     `${NODE_TEST} test/rigs/drills/public/main.mjs`,
   ],
-  publish: ['a release of Decoraft to a local registry', `${NODE_TEST} test/rigs/publish/main.mjs`],
+  release: ['a release of Decoraft in a temporary clone', `${NODE_TEST} test/rigs/release/main.mjs`],
   site: ['the documentation in Chromium', `npm run docs:build && ${NODE_TEST} site/site.test.mjs`],
   transfers: ['messages through splits, kills and a restore', `${TSX} test/rigs/drills/transfers.ts`],
   without: ['the build and the demo, with a feature deleted', `${TSX} test/rigs/drills/without.ts`],

@@ -1,22 +1,20 @@
 /**
- * `npm run release -- VERSION`: sets the version, builds, tests, commits and tags. Publishes only with
- * `--publish-to`. The same command resumes a release that was interrupted.
+ * `npm run release -- VERSION`: sets the version, builds, tests, commits, tags, and writes the tarball. The same
+ * command resumes a release that was interrupted.
  */
 import { Command, InvalidArgumentError } from 'commander';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import semver from 'semver';
 import { attempt, editJson, pack, PACKAGES, read, readJson, ROOT, run } from './workspace.mjs';
 
 const CHANGELOG = join(ROOT, 'CHANGELOG.md');
 /** Patterns for git: the only files that a release edits. */
-const EDITED = ['*/package.json', 'package-lock.json', 'CHANGELOG.md'];
+const EDITED = ['package.json', '*/package.json', 'package-lock.json', 'CHANGELOG.md'];
 
 const program = new Command('npm run release --')
-  .description('Sets the version of all packages, builds, tests, commits, and adds the tag vVERSION.')
-  .argument('<version>', 'Such as 1.2.0, or 1.2.0-rc.1, which is published as `next`.', parseVersion)
-  .option('--publish-to <registry>', 'Also publish, to this URL. There is no default.', parseRegistry)
+  .description('Sets the version, builds, tests, commits, adds the tag vVERSION, and writes the tarball.')
+  .argument('<version>', 'Such as 1.2.0 or 1.2.0-rc.1.', parseVersion)
   .option('--skip-tests', 'Do not run `npm run test:all`, because this commit has already passed it.')
   .showHelpAfterError()
   .parse();
@@ -28,15 +26,14 @@ try {
   process.exitCode = 1;
 }
 
-function release(version, { publishTo: registry, skipTests }) {
+function release(version, { skipTests }) {
   const tag = `v${version}`;
   checkTreeIsClean();
   const isTagged = checkTag(tag);
   checkVersion(version, isTagged);
-  if (registry && isNpmjs(registry)) checkProvenance(tag, isTagged);
   restoreAfter(() => {
     if (!isTagged) setVersion(version);
-    // The compiler keeps the output of deleted sources, which would be published.
+    // The compiler keeps the output of deleted sources, which would be packed.
     for (const folder of Object.values(PACKAGES))
       rmSync(join(ROOT, folder, 'dist'), { recursive: true, force: true });
     run(['npm', 'run', '--silent', 'build']);
@@ -48,23 +45,12 @@ function release(version, { publishTo: registry, skipTests }) {
     checkTreeIsClean();
   });
   if (!isTagged) run(['git', 'tag', '--annotate', '--message', `Release ${version}`, tag]);
-  if (registry) publish(version, registry);
-  else
-    console.log(`Tagged ${tag}. Nothing was published: see "Releases" in CONTRIBUTING.md for the next step.`);
+  console.log(`Tagged ${tag}, and wrote ${pack(ROOT)}.`);
 }
 
 function parseVersion(text) {
   if (semver.valid(text) === text) return text;
   throw new InvalidArgumentError('It must be a version such as 1.2.0 or 1.2.0-rc.1.');
-}
-
-function parseRegistry(text) {
-  if (/^https?:\/\//.test(text) && URL.canParse(text)) return new URL(text).href;
-  throw new InvalidArgumentError('It must be a URL such as http://localhost:4873.');
-}
-
-function isNpmjs(registry) {
-  return /(?:^|\.)(?:npmjs\.(?:org|com)|yarnpkg\.com)\.?$/.test(new URL(registry).hostname);
 }
 
 function listChanges() {
@@ -100,7 +86,7 @@ function checkTag(tag) {
 }
 
 function checkVersion(version, isTagged) {
-  const current = readJson(join(ROOT, PACKAGES.decoraft, 'package.json')).version;
+  const current = readJson(join(ROOT, 'package.json')).version;
   const [, heading] = /^## (.*)$/m.exec(readFileSync(CHANGELOG, 'utf8')) ?? [];
   if (version === current && heading === version) return;
   if (isTagged)
@@ -112,16 +98,6 @@ function checkVersion(version, isTagged) {
     throw new Error(
       `CHANGELOG.md starts with ${heading}; list the changes of ${version} under "## Unreleased"`,
     );
-}
-
-/** Provenance states that a workflow built the packages from the commit for which it was started. */
-function checkProvenance(tag, isTagged) {
-  const { GITHUB_ACTIONS, GITHUB_REF } = process.env;
-  if (GITHUB_ACTIONS === 'true' && GITHUB_REF === `refs/tags/${tag}` && isTagged) return;
-  throw new Error(
-    `packages on npmjs need provenance; release without --publish-to, push ${tag}, and run the workflow ` +
-      '"Release" for that tag',
-  );
 }
 
 /** Runs `work`, and discards its uncommitted edits, so that a failed release leaves a clean tree. */
@@ -137,12 +113,14 @@ function restoreAfter(work) {
 function setVersion(version) {
   const setDependencies = ({ dependencies = {}, devDependencies = {} }) => {
     for (const section of [dependencies, devDependencies])
-      for (const name of Object.keys(section)) if (name in PACKAGES) section[name] = version;
+      for (const [name, wanted] of Object.entries(section))
+        if (name in PACKAGES && !wanted.startsWith('file:')) section[name] = version;
   };
   // npm would also rewrite unrelated entries of the lock file, depending on its version and configuration.
-  editJson(join(ROOT, 'package-lock.json'), ({ packages }) => {
-    for (const [folder, locked] of Object.entries(packages)) {
-      if (folder === '' || folder.includes('node_modules/')) continue;
+  editJson(join(ROOT, 'package-lock.json'), (lock) => {
+    lock.version = version;
+    for (const [folder, locked] of Object.entries(lock.packages)) {
+      if (folder.includes('node_modules/')) continue;
       const edit = (manifest) => {
         if (manifest.version !== undefined) manifest.version = version;
         setDependencies(manifest);
@@ -152,59 +130,4 @@ function setVersion(version) {
     }
   });
   writeFileSync(CHANGELOG, readFileSync(CHANGELOG, 'utf8').replace(/^## .*$/m, `## ${version}`));
-}
-
-function publish(version, registry) {
-  // A registry for the scope in an .npmrc would win over `--registry`.
-  const target = [`--registry=${registry}`, `--@decoraft:registry=${registry}`];
-  const provenance = `--provenance=${isNpmjs(registry)}`;
-  const distTag = semver.prerelease(version) ? 'next' : 'latest';
-  const scratch = mkdtempSync(join(tmpdir(), 'decoraft-release-'));
-  try {
-    const missing = packForRegistry(scratch).filter((tarball) => !isPublished(tarball, version, target));
-    for (const { name, path } of missing) {
-      read(['npm', 'publish', path, ...target, provenance, '--access=public', `--tag=${distTag}`]);
-      console.log(`published ${name}@${version}`);
-    }
-  } finally {
-    rmSync(scratch, { recursive: true, force: true });
-  }
-  const how = isNpmjs(registry) ? 'with provenance' : 'without provenance, which only npmjs records';
-  console.log(`${version} is on ${registry}, ${how}.`);
-}
-
-/** Packs all packages with the fields that only a release has. */
-function packForRegistry(folder) {
-  const url = findRepositoryUrl();
-  return restoreAfter(() => {
-    for (const directory of Object.values(PACKAGES)) {
-      editJson(join(ROOT, directory, 'package.json'), (manifest) => {
-        if (url) manifest.repository = { type: 'git', url, directory };
-        // Allows the launcher to download the CLI, and `decoraft init` to suggest `npm install`.
-        manifest.isReleased = true;
-      });
-    }
-    return pack(Object.keys(PACKAGES), folder);
-  });
-}
-
-/** Returns the workflow's repository, which provenance requires. A git remote could be a private path. */
-function findRepositoryUrl() {
-  const { GITHUB_REPOSITORY, GITHUB_SERVER_URL } = process.env;
-  return GITHUB_REPOSITORY && GITHUB_SERVER_URL && `git+${GITHUB_SERVER_URL}/${GITHUB_REPOSITORY}.git`;
-}
-
-/** Returns whether the registry has this tarball. Throws if it has other contents under the same version. */
-function isPublished({ integrity, name }, version, target) {
-  const id = `${name}@${version}`;
-  const query = ['npm', 'view', id, 'dist.integrity', '--json', '--prefer-online', ...target];
-  const { status, stderr, stdout } = attempt(query);
-  if (status === 0 ? stdout.trim() === '' : stdout.includes('"E404"')) return false;
-  if (status !== 0) throw new Error(`cannot look up ${id}; nothing was published\n${stderr}`.trim());
-  if (!stdout.includes(integrity))
-    throw new Error(
-      `the registry has other contents as ${id}; nothing was published; release a higher version`,
-    );
-  console.log(`${id} is already published`);
-  return true;
 }

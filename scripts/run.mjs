@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import { BENCHMARKS, DRILLS } from './parts.mjs';
 import { quote, ROOT } from './workspace.mjs';
 
+const INSTALL = 'npm ci --no-audit --no-fund --loglevel=error';
 const PARTS = { drill: DRILLS, bench: BENCHMARKS };
 
 /** The folders of the tests whose classes a script runs. `test.mjs` and vitest compile them themselves. */
@@ -20,7 +21,6 @@ const TEST_CLASSES = {
 };
 
 const scripts = {
-  create: ['node scripts/create.mjs'],
   demo: ['npm run demo --silent --workspace examples/scheduler'],
   agent: ['npm start --silent --workspace examples/agent --'],
   realworld: ['npm start --silent --workspace examples/realworld --'],
@@ -45,18 +45,12 @@ if (!commands) {
   process.exit(2);
 }
 
-// Installing and building take half a minute.
-if (name === 'create' && rest.length === 0) {
-  console.error('create: name the directory of the project, as in `npm run create -- ../my-app`');
-  process.exit(2);
-}
-
-for (const folder of name.startsWith('docs') ? ['.', 'site'] : ['.']) {
-  if (!isInstalled(join(ROOT, folder))) run(`cd ${folder} && npm ci --no-audit --no-fund --loglevel=error`);
-}
+// The install ends with a build.
+if (isInstalled(ROOT)) run('npm run --silent build');
+else run(INSTALL);
+if (name.startsWith('docs') && !isInstalled(join(ROOT, 'site'))) run(`cd site && ${INSTALL}`);
 if (name === 'parity')
   run('cd test/rigs/parity && npm install --no-package-lock --no-audit --no-fund --loglevel=error');
-run('npm run --silent build');
 // npm links a command only if its file exists, and the first install precedes the first build.
 if (name === 'demo' && !existsSync(join(ROOT, 'node_modules/.bin/decoraft')))
   run('npm rebuild --ignore-scripts --silent decoraft');

@@ -47,7 +47,7 @@ const PARTS = {
   stacks: [`npm run stacks${size(` -- ${QUICK_STACKS}`, '')}`],
   parity: ['npm run parity'],
   site: ['npm run drill -- site'],
-  publish: ['npm run drill -- publish'],
+  release: ['npm run drill -- release'],
 };
 
 const names = positionals.length > 0 ? positionals : Object.keys(PARTS);

@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url';
 
 export const ROOT = fileURLToPath(new URL('..', import.meta.url));
 
-/** The folders of the published packages by name. Each package follows those that it depends on. */
+/** The folders of the parts of Decoraft, by the name under which users import them. */
 export const PACKAGES = {
   decoraft: 'packages/decoraft',
   '@decoraft/codegen': 'codegen',
@@ -16,14 +16,9 @@ export const PACKAGES = {
   '@decoraft/react': 'packages/react',
 };
 
-/** Packs packages into `folder`. Returns the `name`, `path` and `integrity` of each, in the same order. */
-export function pack(names, folder) {
-  const workspaces = names.map((name) => `--workspace=${name}`);
-  const packed = JSON.parse(read(['npm', 'pack', '--json', '--pack-destination', folder, ...workspaces]));
-  return names.map((name) => {
-    const { filename, integrity } = Object.values(packed).find((each) => each.name === name);
-    return { name, path: join(folder, filename), integrity };
-  });
+/** Packs the built repository into `folder`, and returns the path of the tarball. */
+export function pack(folder) {
+  return join(folder, read(['npm', 'pack', '--silent', '--ignore-scripts', '--pack-destination', folder]));
 }
 
 /** Runs a program, by default in the root of the repository. Returns the result of `spawnSync`. */

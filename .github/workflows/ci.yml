@@ -18,6 +18,8 @@ jobs:
         node: [20, 22, 24]
     steps:
       - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0
       - uses: actions/setup-node@v5
         with:
           node-version: ${{ matrix.node }}
@@ -37,14 +39,15 @@ jobs:
         system: [ubuntu, windows, macos]
     steps:
       - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0
       - uses: actions/setup-node@v5
         with:
           node-version: 22
           cache: npm
       - run: npm ci
-      - run: npm run build
       - run: npx vitest run --project=fast --project=faults storage/contract storage/rocks-database storage/windows rows/row-store
-      - run: node test/rigs/stacks/windows/projects.mjs "${{ runner.temp }}/starters"
+      - run: node --import tsx test/rigs/stacks/windows/projects.mjs "${{ runner.temp }}/starters"
       - run: node test/rigs/stacks/windows/journey.mjs "${{ runner.temp }}/starters"
       - uses: actions/upload-artifact@v4
         with:
@@ -65,8 +68,10 @@ jobs:
     timeout-minutes: 20
     steps:
       - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0
       - uses: actions/setup-node@v5
         with:
           node-version: 24
           cache: npm
-      - run: npm run drill -- publish
+      - run: npm run drill -- release

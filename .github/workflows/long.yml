@@ -16,9 +16,11 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: [tagged, mutations, seeds, soaks, drills, stacks, parity, site, publish]
+        part: [tagged, mutations, seeds, soaks, drills, stacks, parity, site, release]
     steps:
       - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0
       - uses: actions/setup-node@v5
         with:
           node-version: 24

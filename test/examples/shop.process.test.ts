@@ -132,8 +132,13 @@ async function startTutorial() {
   symlinkSync(inRepository('examples'), join(clone, 'examples'));
   symlinkSync(inRepository('node_modules'), join(parent, 'node_modules'));
   const [create, copy, start] = PAGES.get(TUTORIAL)!.match(/(?<=```sh\n)[^`]+(?=\n```)/g)!;
-  // `packed.process.test.ts` covers the rest of `npm run create`: packing and installing.
-  const init = create.replace('npm run create --', 'node ../node_modules/@decoraft/cli/dist/main.js init');
+  // `install.process.test.ts` covers the installation.
+  const init = create
+    .replace(' && npm init -y', '')
+    .replace(
+      /npm install .* npx decoraft (.*) && npm install/,
+      'node ../node_modules/@decoraft/cli/dist/main.js $1',
+    );
   execFileSync('bash', ['-ec', `${init}\n${copy}`], { cwd: clone });
   for (const [path, text] of savedFiles(TUTORIAL)) writeFileSync(join(project, path), text);
 

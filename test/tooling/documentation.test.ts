@@ -92,16 +92,15 @@ describe('the documentation', () => {
     expect(spawnSync(process.execPath, args, { encoding: 'utf8' })).toMatchObject({ status: 0, stderr: '' });
   });
 
-  // Remove this test with the first release on npmjs: until then, anyone could publish under our names.
-  // It needs git, which `npm test` must not.
+  // Anyone could publish under our names. The test needs git, which `npm test` must not.
   it('has no instruction that downloads Decoraft from the registry', { tags: 'slow' }, () => {
     const patterns = [
       `(npm|pnpm|yarn|bun) (i|install|add|create|init|exec|dlx)( [-@/.a-z]+)* @?decoraft`,
       `npx( -[-a-z]+)* (@decoraft|decoraft[@-])`,
-      // Without a deployment option, `init` runs where no project exists yet.
-      `npx( -[-a-z]+)* decoraft init($|[^ ]| [^-]| --(react|name))`,
+      // Without a deployment option, `init` runs where no project exists yet. So it must follow a successful install.
+      `(^|[^&] |[^ ])npx( -[-a-z]+)* decoraft init($|[^ ]| [^-]| --(react|name))`,
     ];
-    const paths = ['.', ':!test', ':!*/test/*', ':!CHANGELOG.md', ':!CONTRIBUTING.md'];
+    const paths = ['.', ':!test', ':!*/test/*', ':!CHANGELOG.md'];
     const args = ['grep', '--no-index', '--exclude-standard', '-nE', patterns.join('|'), '--', ...paths];
     const { status, stdout } = spawnSync('git', args, { cwd: inRepository(''), encoding: 'utf8' });
     expect({ status, stdout }).toEqual({ status: 1, stdout: '' });

@@ -1,6 +1,7 @@
 import { type ChildProcess, type ChildProcessWithoutNullStreams, execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import {
+  cpSync,
   existsSync,
   mkdirSync,
   mkdtempSync,
@@ -11,15 +12,16 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { connect } from 'decoraft/client';
 import { Observer } from 'decoraft/membership';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { createProject, pack, RegistryLog, runAsUser } from '../support/install.js';
 import { freePeers, until } from '../support/node-process.js';
 import { call } from '../rigs/swarm/feature.js';
-import { documentedFiles } from '../support/documentation.js';
+import { documentedFiles, PAGES } from '../support/documentation.js';
 
 const execute = promisify(execFile);
 const inRepository = (path: string): string => fileURLToPath(new URL(`../../${path}`, import.meta.url));
@@ -27,9 +29,10 @@ const inRepository = (path: string): string => fileURLToPath(new URL(`../../${pa
 const LIMIT_MS = 170_000;
 
 let parent: string;
-/** The project that `npm run create` has installed, and the output of that command. */
+/** The starter, installed from a tarball, and the output of its commands. */
 let project: string;
 let createOutput: string;
+let registry: RegistryLog;
 /** The examples of the documentation, which use the packages of that project. */
 let folder: string;
 const nodes: ChildProcess[] = [];
@@ -59,21 +62,11 @@ async function compile(file: string): Promise<string> {
 const runExample = async (file: string, ...args: string[]): Promise<string> =>
   run(process.execPath, await compile(file), ...args);
 
-// No other test file may pack: two runs of `npm pack` delete each other's copy of the documentation.
 beforeAll(async () => {
   parent = mkdtempSync(join(tmpdir(), 'decoraft-packed-'));
   project = join(parent, 'my app');
-  // Without `npm run`, which would build while other tests run.
-  const created = await execute(process.execPath, [inRepository('scripts/create.mjs'), 'my app'], {
-    env: {
-      ...process.env,
-      INIT_CWD: parent,
-      npm_config_prefer_offline: 'true',
-      npm_config_logs_dir: join(parent, 'logs'),
-    },
-    timeout: LIMIT_MS,
-  });
-  createOutput = created.stdout;
+  registry = new RegistryLog(join(parent, 'logs'));
+  createOutput = await createProject(project, { tarball: await pack(parent), env: registry.env });
 
   // Express lies above the examples, where the installed packages cannot find it.
   folder = join(parent, 'reader/examples');
@@ -373,22 +366,12 @@ it('a file is sent to a node', async () => {
   expect(await runExample('files.ts')).toBe('sending done\nverifying done\n1000000 bytes on the node\n');
 });
 
-it('neither server nor browser bundles install the compiler of the generator', () => {
-  const wants = (name: string): readonly string[] => {
-    const path = join(folder, 'node_modules', name, 'package.json');
-    if (!existsSync(path)) return [name];
-    const { dependencies, peerDependencies } = JSON.parse(readFileSync(path, 'utf8')) as {
-      dependencies?: Record<string, string>;
-      peerDependencies?: Record<string, string>;
-    };
-    // `npm install --omit=dev` keeps a development dependency that is also an optional peer.
-    return [name, ...Object.keys({ ...dependencies, ...peerDependencies }).flatMap(wants)];
-  };
-  expect(wants('decoraft')).not.toContain('ts-morph');
-  expect(wants('@decoraft/cli')).toContain('ts-morph');
+it('the package has the files that the documentation names in node_modules', () => {
+  const paths = [...PAGES.values()].join().match(/node_modules\/@?decoraft\/[\w./-]+\.\w+/g)!;
+  expect(paths.filter((path) => !existsSync(join(project, path)))).toEqual([]);
+  expect(existsSync(join(project, 'node_modules/decoraft/docs/guide/install.md'))).toBe(true);
 });
 
-// The drill `publish` also runs `npm ci` and `npm test` in such a project.
 describe('a new project', () => {
   let cluster: ChildProcess | undefined;
 
@@ -400,21 +383,36 @@ describe('a new project', () => {
     if (cluster?.pid !== undefined) process.kill(-cluster.pid, 'SIGKILL');
   });
 
-  it('npm run create installs a project without requesting Decoraft from the registry', () => {
-    const logs = join(parent, 'logs');
-    const commands = createOutput.slice(createOutput.indexOf('Next:')).match(/npm [a-z]+(?: [a-z]+)?/g);
-    expect(commands).toEqual(['npm test', 'npm start', 'npm run dev', 'npm run client']);
-    const log = readdirSync(logs)
-      .map((name) => readFileSync(join(logs, name), 'utf8'))
-      .join('');
-    const requests = log.match(/ http \w+ .*https?:\S+/g) ?? [];
-    expect(requests.length).toBeGreaterThan(0);
-    expect(requests.filter((request) => request.includes('decoraft'))).toEqual([]);
+  it('prints the next steps', () => {
+    const commands = createOutput
+      .slice(createOutput.indexOf('Next:'))
+      .match(/^ {2}npm [a-z]+(?: [a-z]+)?/gm)!;
+    expect(commands.map((command) => command.trim().slice('npm '.length))).toEqual([
+      'install',
+      'test',
+      'start',
+      'run dev',
+      'run client',
+    ]);
   });
 
-  it('has RocksDB, also on Node.js 20', async () => {
-    const program = "require('@harperfast/rocksdb-js').RocksDatabase.name";
-    expect(await runIn(project, process.execPath, '--print', program)).toBe('RocksDatabase\n');
+  it('builds elsewhere with the commands of its Dockerfile, and never requests Decoraft from a registry', async () => {
+    const image = join(parent, 'image/app');
+    cpSync(project, image, { recursive: true, filter: (path) => basename(path) !== 'node_modules' });
+    await runIn(image, join(project, 'node_modules/.bin/decoraft'), 'init', '--docker');
+    const [install, ...steps] = readFileSync(join(image, 'Dockerfile'), 'utf8').match(
+      /(?<=^RUN )np[mx] .*/gm,
+    )!;
+    await runAsUser([install, 'npm run release', ...steps].join(' && '), image, registry.env);
+
+    const { a } = await freePeers(['a']);
+    const env = { NODE_ENV: 'production', DECORAFT_ID: 'a', DECORAFT_PEERS: `a=${a}`, DECORAFT_DATA: 'data' };
+    const program = `await import('./dist/node.js'); console.log('started'); process.exit();`;
+    expect(
+      await runAsUser(`node --env-file=.env --input-type=module --eval "${program}"`, image, env),
+    ).toContain('started');
+    expect(registry.listRequests('ts-morph')).not.toEqual([]);
+    expect(registry.listRequests('decoraft')).toEqual([]);
   });
 
   it('npm run check finds no problems', { tags: 'long' }, async () => {

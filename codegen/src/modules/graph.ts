@@ -3,7 +3,14 @@ import { readFileSync } from 'node:fs';
 import { isBuiltin } from 'node:module';
 import { dirname, relative } from 'pathe';
 import { getCompilerOptionsFromTsConfig, ts } from 'ts-morph';
-import { getPackageName, isDecoraft, LAYER, listModuleFiles, resolveImports, toLinkedPath } from '../bundler.js';
+import {
+  getPackageName,
+  isDecoraft,
+  LAYER,
+  listModuleFiles,
+  resolveImports,
+  toLinkedPath,
+} from '../bundler.js';
 import { findNearest } from '../project.js';
 import { type ModuleCache, readStamps } from './cache.js';
 import {

@@ -105,7 +105,11 @@ function writeMissing(files: ReadonlyMap<string, string>, directory: string, ter
   }
 }
 
-function nextSteps(directory: string, { isInstalled, isReact }: { readonly isInstalled: boolean; readonly isReact: boolean }, terminal: Terminal): readonly string[] {
+function nextSteps(
+  directory: string,
+  { isInstalled, isReact }: { readonly isInstalled: boolean; readonly isReact: boolean },
+  terminal: Terminal,
+): readonly string[] {
   const path = toRelative(terminal, directory);
   const enter = path === '' ? [] : [`  cd ${quotePath(path)}`];
   return [

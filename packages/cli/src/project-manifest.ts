@@ -50,7 +50,10 @@ export function mergeManifests(own: ProjectManifest, templateText: string): stri
 }
 
 /** Returns why `npm ci` would fail in the Dockerfile, which has neither git nor any file outside of the project. */
-export function findImageProblem(manifest: ProjectManifest | undefined, directory: string): string | undefined {
+export function findImageProblem(
+  manifest: ProjectManifest | undefined,
+  directory: string,
+): string | undefined {
   const source = findSource(manifest ?? {}) ?? '';
   const path = source.startsWith('file:') ? normalize(source.slice('file:'.length)) : '';
   if (!GIT_URL.test(source) && !isAbsolute(path) && !path.startsWith('../')) return undefined;

@@ -1,4 +1,4 @@
-import { existsSync, readFileSync, statSync } from 'node:fs';
+import { existsSync, statSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import { parse, parseAllDocuments } from 'yaml';
 import { readUnit } from '../../../test/rigs/drills/systemd-unit.js';
@@ -39,7 +39,7 @@ describe('decoraft init', () => {
     expect(workspace.read('My Cluster/.prettierignore')).toMatch(/^generated\/$/m);
     expect(output).toContain('wrote My Cluster/src/key-value.machine.ts\n');
     expect(output).toMatch(
-      /\n {2}npm run create -- "\/.*My Cluster" .*\n {2}cd "My Cluster"\n {2}npm test .*\n {2}npm start /,
+      /\n {2}cd "My Cluster"\n {2}npm install SOURCE .*\n {2}npm test .*\n {2}npm start /,
     );
     expect(await new Workspace().run('init')).toMatchObject({
       code: 0,
@@ -47,19 +47,50 @@ describe('decoraft init', () => {
     });
   });
 
-  test('depends on its own version of Decoraft', async () => {
+  test.each([[[]], [['--react']]])('names no version of Decoraft in a new directory: %j', async (flags) => {
     const workspace = new Workspace();
-    await workspace.run('init', '--name', '@acme/store');
-    const { version } = JSON.parse(readFileSync(new URL('../package.json', import.meta.url), 'utf8')) as {
-      version: string;
-    };
-    expect(JSON.parse(workspace.read('package.json'))).toMatchObject({
-      name: '@acme/store',
-      dependencies: { decoraft: `^${version}` },
-      devDependencies: { '@decoraft/cli': `^${version}` },
-    });
-    expect(workspace.read('package.json')).not.toContain('{{');
+    await workspace.run('init', '--name', '@acme/store', ...flags);
+    expect(workspace.read('package.json')).toContain('"name": "@acme/store"');
+    expect(workspace.read('package.json')).not.toMatch(/"@?decoraft[^ "]*":|\{\{/);
   });
+
+  test.each(['dependencies', 'devDependencies'])(
+    'completes a manifest with Decoraft in its %s',
+    async (section) => {
+      const decoraft = 'file:decoraft.tgz';
+      const scripts = { test: 'echo "Error: no test specified" && exit 1' };
+      const manifest = { type: 'commonjs', license: 'ISC', scripts, [section]: { decoraft, tsx: '4.21.0' } };
+      const workspace = new Workspace({ 'package.json': JSON.stringify(manifest) });
+      const { code, output } = await workspace.run('init', '--react', '--docker');
+      expect([code, workspace.has('Caddyfile')]).toEqual([0, true]);
+      expect(output).toMatch(/Next:\n {2}npm install {2}/);
+      expect(JSON.parse(workspace.read('package.json'))).toMatchObject({
+        type: 'module',
+        license: 'ISC',
+        scripts: { start: 'vite' },
+        [section]: { tsx: '4.21.0' },
+        dependencies: { decoraft, react: expect.any(String) },
+      });
+      expect(workspace.read('package.json').match(/"(?:decoraft|tsx)":/g)).toHaveLength(2);
+    },
+  );
+
+  test('keeps a manifest that has scripts of its own', async () => {
+    const manifest =
+      '{ "scripts": { "start": "mine" }, "dependencies": { "decoraft": "file:decoraft.tgz" } }';
+    const workspace = new Workspace({ 'package.json': manifest });
+    expect([(await workspace.run('init')).code, workspace.read('package.json')]).toEqual([1, manifest]);
+  });
+
+  test.each(['file:../decoraft.tgz', 'file:/decoraft.tgz', 'git+file:///clone', 'github:acme/fork'])(
+    'refuses an image that could not install %s',
+    async (decoraft) => {
+      const workspace = new Workspace({ 'package.json': JSON.stringify({ dependencies: { decoraft } }) });
+      const { code, errors } = await workspace.run('init', '--kubernetes');
+      expect([code, workspace.list()]).toEqual([1, ['package.json']]);
+      expect(errors).toContain(`npm pack "${decoraft}"`);
+    },
+  );
 
   test('creates scripts that refer to existing files', async () => {
     const workspace = new Workspace();

@@ -4,7 +4,7 @@
  */
 import { transform } from 'esbuild';
 import { createHash } from 'node:crypto';
-import { readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { gzipSync } from 'node:zlib';
 import { build } from 'rolldown';
 
@@ -59,4 +59,5 @@ export const policy = ${JSON.stringify(policy)};
 export const html = ${JSON.stringify(html)};
 export const compressed = Buffer.from('${gzipSync(html).toString('base64')}', 'base64');
 `;
-writeFileSync(TARGET, text);
+// The `npm pack` of npm 10 always builds, while other tests may load this file.
+if (!existsSync(TARGET) || read(TARGET) !== text) writeFileSync(TARGET, text);

@@ -1,13 +1,11 @@
 /**
- * `npm run stacks [-- NAME…]`: packs the packages once, and runs the tests in `NAME/check.mjs`, or in all
+ * `npm run stacks [-- NAME…]`: runs the tests in `NAME/check.mjs`, or in all
  * folders. They install frameworks and runtimes in temporary folders, which takes minutes, so they are not
  * part of `test:all`.
  */
-import { existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe } from 'node:test';
-import { pack, PACKAGES } from '../../../scripts/workspace.mjs';
 
 const known = readdirSync(import.meta.dirname).filter((name) =>
   existsSync(join(import.meta.dirname, name, 'check.mjs')),
@@ -19,11 +17,7 @@ if (unknown !== undefined) {
   process.exit(2);
 }
 
-const tarballs = mkdtempSync(join(tmpdir(), 'decoraft-tarballs-'));
-process.on('exit', () => rmSync(tarballs, { recursive: true }));
 // Ctrl+C would skip the listeners of `exit`, which also stop the servers of the projects.
 for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => process.exit(1));
-process.env.DECORAFT_TARBALLS = join(tarballs, 'tarballs.json');
-writeFileSync(process.env.DECORAFT_TARBALLS, JSON.stringify(pack(Object.keys(PACKAGES), tarballs)));
 
 for (const name of names) await describe(name, () => import(`./${name}/check.mjs`));

@@ -14,12 +14,24 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { after } from 'node:test';
-import { quote, ROOT } from '../../../scripts/workspace.mjs';
+import { pack, quote, ROOT } from '../../../scripts/workspace.mjs';
+import { DOCUMENTED_TARBALL, USER_ENV } from '../../support/install.js';
 import { freePeers, until } from '../../support/node-process.js';
 
 /** Only ends programs that hang. */
 const LIMIT_MS = 600_000;
 const BLOCK = /(?:<!-- (save|file|start|skip)(?:: (\S+))? -->\n+)?^```(\w*)\n([^]*?)^```/gm;
+
+let tarball;
+
+/** Packs Decoraft once for all checks of this process. */
+function getTarball() {
+  if (tarball !== undefined) return tarball;
+  const folder = mkdtempSync(join(tmpdir(), 'decoraft-tarball-'));
+  process.on('exit', () => rmSync(folder, { recursive: true }));
+  tarball = pack(folder);
+  return tarball;
+}
 
 /**
  * Call it at the top of a `check.mjs`. The folder and all programs go after the last test of that file;
@@ -42,13 +54,8 @@ class Reader {
   /** Starts as an empty folder that stands for the clone. `cd` changes it. */
   cwd = join(this.#folder, 'clone');
 
-  /** Has no variable of `npm run`, and none of the programs of this repository. */
   env = {
-    ...Object.fromEntries(Object.entries(process.env).filter(([name]) => !/^(?:npm_|node_test)/i.test(name))),
-    PATH: process.env.PATH.replaceAll(/[^:]*node_modules[^:]*:/g, ''),
-    npm_config_audit: 'false',
-    npm_config_fund: 'false',
-    npm_config_prefer_offline: 'true',
+    ...USER_ENV,
     npm_config_yes: 'true',
     NO_COLOR: '1',
   };
@@ -91,6 +98,12 @@ class Reader {
     return section ?? assert.fail(`${this.#page} has no heading "${heading}"`);
   }
 
+  /** Creates a starter as the page about installing says, and enters it. */
+  async createProject(folder) {
+    await this.run(`mkdir ${folder} && cd ${folder} && npm init -y`);
+    await this.run(`npm install ${DOCUMENTED_TARBALL} && npx decoraft init && npm install`);
+  }
+
   /** Follows sections. Returns the `output` of their commands, and the `servers` that they started. */
   async follow(...headings) {
     const result = { output: '', servers: [] };
@@ -117,6 +130,10 @@ class Reader {
 
   /** Runs a line of the shell, and returns its output. Rejects if it fails. */
   async run(line, env) {
+    if (/^mkdir \S+ && cd /.test(line)) {
+      for (const command of line.split(' && ')) await this.run(command, env);
+      return '';
+    }
     const [, folder] = /^cd (\S+)\s*(?:#.*)?$/.exec(line) ?? [];
     if (folder !== undefined) {
       this.cwd = resolve(this.cwd, folder);
@@ -138,11 +155,11 @@ class Reader {
 
   /** Starts a line of the shell in its own process group, as a terminal does. */
   start(line, env) {
-    // `npm run create` would build and pack again.
-    const create = `node ${quote(join(ROOT, 'scripts/create.mjs'))}`;
-    const program = new Program(line.replace(/^npm run create --/, create), {
+    // A project needs its own copy of the tarball for `decoraft init --docker`.
+    const install = () => `cp ${quote(getTarball())} decoraft.tgz && npm install ./decoraft.tgz`;
+    const program = new Program(line.replace(`npm install ${DOCUMENTED_TARBALL}`, install), {
       cwd: this.cwd,
-      env: { ...this.env, INIT_CWD: this.cwd, ...env },
+      env: { ...this.env, ...env },
     });
     this.#programs.add(program);
     void program.exited.then(() => this.#programs.delete(program));

@@ -1,5 +1,6 @@
 import { spawnSync } from 'node:child_process';
-import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
@@ -7,19 +8,13 @@ import { expect, it, onTestFinished } from 'vitest';
 const ENGINE = '@harperfast/rocksdb-js';
 const inRepository = (path: string): URL => new URL(`../../../${path}`, import.meta.url);
 const read = (path: string): string => readFileSync(inRepository(path), 'utf8');
-const version: string = JSON.parse(read('packages/decoraft/package.json')).optionalDependencies[ENGINE];
+const version: string = JSON.parse(read('package.json')).dependencies[ENGINE];
 
-it('the lock file has one version of RocksDB, for all platforms and every Node.js', () => {
-  const locked = Object.entries<{ version: string; engines?: object }>(
-    JSON.parse(read('package-lock.json')).packages,
-  );
-  const found = locked
-    .filter(([path]) => path.includes(ENGINE))
-    .map(([, entry]) => [entry.version, entry.engines]);
-  expect(found, 'run `node scripts/unlock-engine.mjs`').toEqual(
-    Array.from({ length: 9 }, () => [version, undefined]),
-  );
-  expect(read('docs/guide/install.md')).toContain(`${ENGINE}@${version}`);
+it('the lock file has one version of RocksDB, for all platforms', () => {
+  const locked = Object.entries<{ version: string }>(JSON.parse(read('package-lock.json')).packages);
+  const found = locked.filter(([path]) => path.includes(ENGINE)).map(([, entry]) => entry.version);
+  expect(found).toEqual(Array.from({ length: 9 }, () => version));
+  expect(read('docs/guide/install.md')).toContain(`${ENGINE}-linux-x64-glibc@${version}`);
 });
 
 /** Prints whether RocksDB is loaded: after a start and a restart without entities, and then with them. */
@@ -58,10 +53,8 @@ it('plain machines and collections never load RocksDB', () => {
 it.runIf(process.platform === 'linux')(
   'a node that lacks RocksDB names the command for this platform',
   () => {
-    const command = new RegExp(
-      `Unimplemented: .*npm install --no-save ${ENGINE}@${version} (\\S+)@${version}`,
-    );
+    const command = new RegExp(`Unimplemented: .*npm install --no-save (\\S+)@${version}`);
     const binary = command.exec(runProgram('--no-addons').stderr)?.[1];
-    expect(existsSync(inRepository(`node_modules/${binary}`))).toBe(true);
+    expect(createRequire(inRepository(`node_modules/${ENGINE}/dist/`)).resolve(binary!)).toMatch(/\.node$/);
   },
 );

@@ -1,7 +1,7 @@
 # All nodes must run the same Node.js, which could otherwise change with each build: see "Upgrade Node.js" in the docs.
 ARG NODE_VERSION=22.24.0
 
-# The whole project. Operators run `npx decoraft` in this stage, because the final image lacks that command.
+# The whole project. Operators run `npx decoraft` in this stage, because some commands need the sources.
 FROM node:${NODE_VERSION}-slim AS build
 WORKDIR /app
 # Before `npm ci`, because package.json names the tarball of Decoraft.

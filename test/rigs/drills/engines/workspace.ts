@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
+import { createProject, pack } from '../../../support/install.js';
 import type { Build, Program } from './platform.js';
 
 const ROOT = fileURLToPath(new URL('../../../../', import.meta.url));
@@ -110,7 +111,7 @@ export class Workspace {
 
   async #createProject(): Promise<string> {
     const project = join(this.#directory, 'shop');
-    await this.run(process.execPath, [join(ROOT, 'scripts/create.mjs'), project]);
+    await createProject(project, { tarball: await pack(this.#directory) });
     return project;
   }
 

@@ -25,8 +25,7 @@ let node;
 let page;
 
 before(async () => {
-  await reader.run('npm run create -- ../attachments');
-  await reader.run('cd ../attachments');
+  await reader.createProject('../attachments');
   await reader.follow('Set up', 'Keep a record of each file');
   // Shortens the hour, and lowers the number of files.
   reader.save(MACHINE, reader.read(MACHINE).replace('3_600_000', '10_000').replace('= 500', '= 3'));

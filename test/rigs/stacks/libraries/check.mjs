@@ -57,8 +57,7 @@ const clients = [];
 after(() => Promise.all(clients.map((client) => client.close())));
 
 void test('the generator releases a machine with the libraries', async () => {
-  await reader.run('npm run create -- ../invoices');
-  await reader.run('cd ../invoices');
+  await reader.createProject('../invoices');
   await reader.run(`npm install ${LIBRARIES} @types/big.js @types/luxon @types/lodash @types/lodash-es`);
   await reader.run('rm -rf src decoraft.lock.json .env');
   for (const name of ['samples.ts', 'invoices.machine.ts', 'reminder.machine.ts'])

@@ -35,8 +35,7 @@ const TYPES = {
 };
 
 void test('the packages install', async () => {
-  await reader.run('npm run create -- ../project');
-  await reader.run('cd ../project');
+  await reader.createProject('../project');
   await reader.run(
     `npm install @octokit/webhooks-examples@7.6.1 ${rows.map((row) => `${row.Package}@${row.Version}`).join(' ')}`,
   );

@@ -7,6 +7,7 @@ import { createServer } from 'node:http';
 import { delimiter, join } from 'node:path';
 import { test } from 'node:test';
 import { PACKAGES } from '../../../../scripts/workspace.mjs';
+import { DOCUMENTED_TARBALL } from '../../../support/install.js';
 import { freePeers, until } from '../../../support/node-process.js';
 import { findChromium, Page } from '../../../web/chromium.js';
 import { createReader } from '../reader.mjs';
@@ -26,8 +27,8 @@ let projects = 0;
 
 void test('the packages and tools install', async () => {
   reader.save('../project/package.json', '{ "type": "module" }');
-  await reader.run('npm run create -- ../project --react');
   reader.cwd = root;
+  await reader.run(`npm install ${DOCUMENTED_TARBALL}`);
   await reader.run(`npm install ${TOOLS.replaceAll('\n', '')}`);
 });
 

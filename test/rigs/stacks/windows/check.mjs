@@ -28,7 +28,8 @@ let native;
 
 before(async () => {
   await installTools();
-  await reader.run(`node ${quote(join(import.meta.dirname, 'projects.mjs'))} native`);
+  const projects = quote(join(import.meta.dirname, 'projects.mjs'));
+  await reader.run(`node --import ${import.meta.resolve('tsx')} ${projects} native`);
   await reader.run(
     `mkdir ${quote(HOME)} && tar -cC native --exclude node_modules . | tar -xC ${quote(HOME)}`,
   );
