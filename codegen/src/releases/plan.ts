@@ -219,7 +219,9 @@ function describeOperations({ operations, types }: LockedClass): readonly string
 /** Whether a class is part of Decoraft. */
 export function isBuiltIn({ sourcePath }: NamedClass): boolean {
   const manifest = findNearest(sourcePath, 'package.json');
-  return manifest !== undefined && OWN_PACKAGE.test(readFileSync(manifest, 'utf8'));
+  const text = manifest === undefined ? '' : readFileSync(manifest, 'utf8');
+  // The root of the repository is also named `decoraft`, but the classes of its tests must run like a user's.
+  return OWN_PACKAGE.test(text) && !text.includes('"workspaces"');
 }
 
 /** Returns the migrations from a version to that of a build; `undefined` if a release on the way is missing. */
