@@ -85,8 +85,8 @@ async function run(
     terminal.print(`wrote ${toRelative(terminal, join(directory, path))}`);
   }
   writeMissing(deployment, directory, terminal);
-  // The machines of the React starter need Better Auth, which is not installed yet. Vite generates their code.
-  if (!isReact) {
+  // The machines of the React starter import Decoraft's login. If that is not installed yet, Vite generates them.
+  if (isInstalled || !isReact) {
     const result = generate({ cwd: directory, lockPath: findLockPath(directory) });
     if (write(result, terminal) !== EXIT.done) return EXIT.failed;
   }

@@ -1,4 +1,4 @@
-import { existsSync, statSync } from 'node:fs';
+import { existsSync, statSync, symlinkSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import { parse, parseAllDocuments } from 'yaml';
 import { readUnit } from '../../../test/rigs/drills/systemd-unit.js';
@@ -56,13 +56,15 @@ describe('decoraft init', () => {
 
   test.each(['dependencies', 'devDependencies'])(
     'completes a manifest with Decoraft in its %s',
+    { tags: 'slow' },
     async (section) => {
       const decoraft = 'file:decoraft.tgz';
       const scripts = { test: 'echo "Error: no test specified" && exit 1' };
       const manifest = { type: 'commonjs', license: 'ISC', scripts, [section]: { decoraft, tsx: '4.21.0' } };
       const workspace = new Workspace({ 'package.json': JSON.stringify(manifest) });
+      symlinkSync(new URL('../../../node_modules', import.meta.url), workspace.path('node_modules'));
       const { code, output } = await workspace.run('init', '--react', '--docker');
-      expect([code, workspace.has('Caddyfile')]).toEqual([0, true]);
+      expect([code, workspace.has('Caddyfile'), workspace.has('src/generated')]).toEqual([0, true, true]);
       expect(output).toMatch(/Next:\n {2}npm install {2}/);
       expect(JSON.parse(workspace.read('package.json'))).toMatchObject({
         type: 'module',
