@@ -12,6 +12,8 @@ import { pack } from './workspace.mjs';
 
 /** All packages are ES modules. Every supported Node.js can `require` them, which attw does not assume. */
 const HARMLESS = 'CJSResolvesToESM';
+/** npm links the parts as packages of their own, which publint does not assume. */
+const OF_LINKED_PARTS = /^(?:LOCAL_DEPENDENCY|NESTED_PACKAGE_JSON_FIELD_IGNORED)$/;
 
 const scratch = mkdtempSync(join(tmpdir(), 'decoraft-pack-'));
 const packed = new Uint8Array(readFileSync(pack(scratch)));
@@ -23,7 +25,9 @@ rmSync(scratch, { recursive: true, force: true });
 
 async function findManifestProblems({ buffer }) {
   const { messages, pkg } = await publint({ pack: { tarball: buffer }, level: 'warning' });
-  return messages.map((message) => formatMessage(message, pkg));
+  return messages
+    .filter(({ code }) => !OF_LINKED_PARTS.test(code))
+    .map((message) => formatMessage(message, pkg));
 }
 
 async function findTypeProblems(tarball) {
