@@ -6,6 +6,7 @@ import { FIRST_SEMANTICS } from '../../../src/toolkit/state-machine/semantics/ve
 
 const CALL = { machine: machineId('users'), operation: operationId('set'), args: encodeValue([]) };
 const POSITION = {
+  indexOffset: 0,
   ordinal: 0,
   term: 1,
   time: 0,

@@ -39,6 +39,7 @@ interface Received {
 }
 
 const createReceived = (session = 0): Received => ({ session, pieces: [], size: 0 });
+const refuse = (reason: string): DecoraftError => new DecoraftError('NotFound', reason);
 
 export class WholeImports implements ReplicaFeature {
   readonly section: Section = {
@@ -85,7 +86,6 @@ export class WholeImports implements ReplicaFeature {
    */
   findTable({ dumpedMs, name }: ImportPiece): GroupTable | undefined {
     const { features, semantics } = this.#core;
-    const refuse = (reason: string): DecoraftError => new DecoraftError('NotFound', reason);
     if (!semantics.imports.takesWholes) throw refuse(UPGRADE_UNFINISHED);
     const table = features.groupTables.get(name);
     if (!table && name.startsWith('_')) throw refuse(`the group lacks the feature that stores ${name}`);
