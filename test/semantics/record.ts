@@ -1,5 +1,5 @@
 /**
- * `npm run record:semantics`: runs a real node through every feature of the log, and keeps its data directory
+ * A part of `npm run record`: runs a real node through every feature of the log, and keeps its data directory
  * and its archive. The counts exceed what one entry or one step does, so those limits show in the hashes.
  */
 import { type Cluster, NamedSubscription } from 'decoraft/client';
@@ -42,9 +42,7 @@ const DAY_MS = 86_400_000;
 const RECORDING = getRecording();
 
 if (existsSync(RECORDING)) {
-  console.error(
-    `${RECORDING} exists and is never overwritten; add a version of the semantics, or delete it if this version is unpublished`,
-  );
+  console.error(`${RECORDING} exists and is never overwritten; add a version of the semantics`);
   process.exit(1);
 }
 

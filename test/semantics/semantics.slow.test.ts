@@ -60,7 +60,7 @@ describe.each(recordings)('the recorded %s of version %i', (folder, version) => 
   let expected: Expected;
 
   beforeAll(() => {
-    if (!existsSync(from)) throw new Error(`${from} is missing; run \`npm run record:semantics\``);
+    if (!existsSync(from)) throw new Error(`${from} is missing; run \`npm run record\``);
     expected = JSON.parse(readFileSync(join(from, '../expected.json'), 'utf8')) as Expected;
   });
 

@@ -1,6 +1,6 @@
 /**
- * The first version of the semantics. Once it is published, logs depend on each value and each function here. From
- * then on, never change one: add a version, as `versions.ts` describes.
+ * The first version of the semantics. Logs depend on each value and each function here, so never change one: add a
+ * version, as `versions.ts` describes.
  *
  * Budgets are counts and sizes, and pauses are in log time, because all replicas must stop at the same point.
  */
