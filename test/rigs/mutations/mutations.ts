@@ -2,6 +2,7 @@ import { ACCEPTED_WORK } from './list/accepted-work.js';
 import { BUNDLES } from './list/bundles.js';
 import { CLIENTS } from './list/clients.js';
 import { COLLECTIONS } from './list/collections.js';
+import { COMPATIBILITY } from './list/compatibility.js';
 import { CONNECTIONS } from './list/connections.js';
 import { CONTAINMENT } from './list/containment.js';
 import { CREATION } from './list/creation.js';
@@ -67,6 +68,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...SECRETS,
   ...DUMPS,
   ...SEMANTICS,
+  ...COMPATIBILITY,
   ...VERIFICATION,
   ...COLLECTIONS,
   ...MEMBERS,
