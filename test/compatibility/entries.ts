@@ -4,7 +4,7 @@ import { GROUPS } from './deployment.js';
 import { SECRET } from './project.js';
 
 /**
- * Describes the entries in a backup or a data directory. The set has each kind, such as `repair.entity`, and each
+ * Describes the leaders' entries in a backup or a data directory. The set has each kind, such as `repair.entity`, and each
  * property of a kind, such as `repair.entity: rows`.
  */
 export async function listEntryShapes(
@@ -20,6 +20,8 @@ export async function listEntryShapes(
       for (const entry of entries) {
         if (entry.kind !== 'normal' || entry.data.length === 0) continue;
         const { kind, ...properties } = decodeTimestampedProposal(entry.data).proposal;
+        // Clients propose these. Their optional parts depend on the timing.
+        if ('origin' in properties || kind === 'open-session' || kind === 'close-session') continue;
         shapes.add(kind);
         for (const [name, value] of Object.entries(properties))
           if (value !== undefined) shapes.add(`${kind}: ${name}`);

@@ -20,7 +20,7 @@ const LEADER_KINDS =
   pauses.set remove-machine repair.entity repair.linked resolve-messages reuse-machine split.confirm split.deliver
   split.start state-check state-hashes user-turns verdict workflows.reply`.split(/\s+/);
 /** A node that opens the recording must apply these itself. */
-const RECENT_KINDS = ['command', 'erasure.erase', 'repair.entity', 'repair.linked', 'resolve-messages'];
+const RECENT_KINDS = ['erasure.erase', 'repair.entity', 'repair.linked', 'resolve-messages'];
 
 const [revision] = process.argv.slice(2);
 const hasSemantics = existsSync(getSemanticsRecording());
