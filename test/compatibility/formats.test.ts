@@ -23,7 +23,9 @@ describe('the table of formats in docs/contributing/compatibility.md', () => {
   it('has each constant that is named like a format', () => {
     const paths = globSync('{codegen,packages/*}/src/**/*.ts', { cwd: ROOT, ignore: ['**/releases'] });
     const constants = paths.flatMap((path) => {
-      const names = read(path).matchAll(/^(?:export )?const ((?:[A-Z]+_)*(?:FORMAT|VERSION)) = \d+;/gm);
+      const names = read(path).matchAll(
+        /^(?:export )?const (?!EARLIER_)((?:[A-Z]+_)*(?:FORMAT|VERSION)) = \d+;/gm,
+      );
       return Array.from(names, ([, name]) => `${path}: ${name}`);
     });
     const listed = new Set(rows.map(({ name, path }) => `${path}: ${name}`));

@@ -11,23 +11,12 @@ import { getRecording, RELEASED, ROOT } from './released.js';
 const EXPIRED: readonly TopicName[] = ['httpKeys'];
 /** A read token belongs to one cluster, and the files of `sendFile` are not in its log. */
 const NOT_IN_A_NEW_CLUSTER: readonly TopicName[] = ['readTokens', 'files'];
-/** `decoraft import` leaves out the data of these topics. */
-const NOT_IMPORTED: readonly TopicName[] = [
-  'caches',
-  'collections',
-  'cronJobs',
-  'cursors',
-  'deadLetters',
-  'idempotencyKeys',
-  'members',
-  'messages',
-  'namedSubscriptions',
-  'pauses',
-  'queues',
-  'rangeMessages',
-  'rateLimits',
-  'workflows',
-];
+/** `decoraft import` leaves out runs and a running `sendEach`. The new cluster has another key for cursors. */
+const NOT_IMPORTED: readonly TopicName[] = ['cursors', 'rangeMessages', 'workflows'];
+/** The topics that the dump of a version never held. */
+const NOT_DUMPED: Readonly<Record<string, readonly TopicName[]>> = {
+  '1.0.0-rc.5': ['namedSubscriptions', 'pauses'],
+};
 
 describe.each(RELEASED)('the recording of $version', { timeout: LIMIT_MS }, ({ version }) => {
   const recording = getRecording(version);
@@ -87,7 +76,8 @@ describe.each(RELEASED)('the recording of $version', { timeout: LIMIT_MS }, ({ v
   it('has a dump that is imported', async () => {
     const { decoraft, deployment, site } = await deploy('dump');
     await deployment.start(project);
-    await decoraft('import', join(site, 'dump'));
-    await readAndFinish(deployment, [...EXPIRED, ...NOT_IN_A_NEW_CLUSTER, ...NOT_IMPORTED]);
+    await decoraft('import', join(site, 'dump'), '--leave-out');
+    const missing = [...NOT_IMPORTED, ...(NOT_DUMPED[version] ?? [])];
+    await readAndFinish(deployment, [...EXPIRED, ...NOT_IN_A_NEW_CLUSTER, ...missing]);
   });
 });
