@@ -8,6 +8,6 @@ export async function runCommand(
   const lines: string[] = [];
   const print = (line: string): void => void lines.push(line);
   const untilInterrupted = () => new Promise<void>(() => undefined);
-  const exitCode = await run(args, { cwd, print, printError: print, untilInterrupted });
+  const exitCode = await run(args, { cwd, print, printError: print, printOver: undefined, untilInterrupted });
   return { exitCode, output: lines.join('\n') };
 }

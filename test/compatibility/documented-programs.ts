@@ -6,7 +6,7 @@ import { globSync } from 'tinyglobby';
 import { runCommand } from './command.js';
 import { extract, ROOT } from './released.js';
 
-/** All blocks with the mark `file` form one project. Those with the mark `save` form one project per page. */
+/** All blocks with the mark `file` form one project. Blocks with the mark `save` form one per page. */
 const FILE_BLOCK = /<!-- (file|save): (\S+\.tsx?) -->\n+```\w+\n([^]*?)^```/gm;
 /** The successive versions of one class, in the guide to migrations. */
 const RELEASE_BLOCK = /<!-- release \d+ -->\n+```ts\n([^]*?)^```/gm;

@@ -29,7 +29,7 @@ export class Project {
   readonly command: string;
 
   /**
-   * @param options.sources Has the classes and the node, and perhaps their releases and the lock.
+   * @param options.sources The folder with the classes and the node, and perhaps their releases and the lock.
    * @param options.decoraft A built clone.
    */
   constructor(folder: string, { decoraft, sources }: { decoraft: string; sources: string }) {

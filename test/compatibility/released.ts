@@ -11,7 +11,7 @@ export const LIST_PATH = join(import.meta.dirname, 'released.json');
 export interface Released {
   readonly version: string;
   readonly commit: string;
-  /** Of the recording. */
+  /** The hash of its recording. */
   readonly checksum: string;
 }
 

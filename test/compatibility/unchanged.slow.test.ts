@@ -16,7 +16,7 @@ it('each recording belongs to a released version, and the first of these is 1.0.
 });
 
 describe.each(RELEASED)('since $version', { timeout: LIMIT_MS }, ({ checksum, commit, version }) => {
-  /** Has the files of the commit. */
+  /** A folder with the files of the commit. */
   let past: string;
 
   beforeAll(() => {

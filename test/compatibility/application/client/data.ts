@@ -91,7 +91,7 @@ export const cursors: Topic<{ ofIndex: string; ofTable: string }> = {
   }),
 };
 
-/** A user with a token, to whom the access rule and the quotas apply. */
+/** The access rule and the quotas apply to a user with a token. */
 export const tokens: Topic<string> = {
   async write(round) {
     const id = `user of ${round}`;

@@ -50,7 +50,7 @@ export const collections: Topic = {
 const cache = new clients.Cache<string>(cluster, 'cache', { ttlMs: DECADES_MS, ...PATIENT });
 
 export const caches: Topic = {
-  write: async (round) => void (await cache.set(round, 'rendered')),
+  write: (round) => cache.set(round, 'rendered'),
   read: (round) => cache.get(round),
 };
 
