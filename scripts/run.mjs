@@ -15,7 +15,7 @@ const PARTS = { drill: DRILLS, bench: BENCHMARKS };
 const TEST_CLASSES = {
   drill: 'test',
   parity: 'test/rigs/parity',
-  'record:semantics': 'test/semantics',
+  record: 'test/semantics',
   stacks: 'test',
   swarm: 'test/rigs/swarm test/toolkit/rpc/limits test/features/erasure',
 };
@@ -34,7 +34,7 @@ const scripts = {
   swarm: ['node --import tsx scripts/swarm.mjs'],
   parity: ['npx tsx --tsconfig test/tsconfig.json --test-reporter=spec test/rigs/parity/main.mjs'],
   stacks: ['node --import tsx --test-reporter=spec test/rigs/stacks/main.mjs'],
-  'record:semantics': ['npx tsx --tsconfig test/tsconfig.json test/semantics/record.ts'],
+  record: ['npx tsx --tsconfig test/tsconfig.json test/compatibility/record.ts'],
   release: ['node scripts/release.mjs'],
 };
 

@@ -5,7 +5,7 @@ import { globSync } from 'tinyglobby';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { runCommand } from './command.js';
 import { LIMIT_MS } from './project.js';
-import { extract, getRecording, hashFolder, RELEASED, ROOT } from './released.js';
+import { extract, getRecording, git, hashFolder, RELEASED, ROOT } from './released.js';
 
 const RULE = 'Users have this data. Restore it from git, and change the code that reads it.';
 const SEMANTICS = 'test/semantics/recordings';
@@ -13,6 +13,15 @@ const SEMANTICS = 'test/semantics/recordings';
 it('each recording belongs to a released version, and the first of these is 1.0.0-rc.5', () => {
   expect(readdirSync(getRecording('')).toSorted()).toEqual(RELEASED.map(({ version }) => version).toSorted());
   expect(RELEASED[0]?.commit).toMatch(/^9bef08bc7/);
+});
+
+it('the recordings of later semantics are as they were first committed', () => {
+  for (const name of readdirSync(join(ROOT, SEMANTICS)).filter((each) => /^\d+$/.test(each))) {
+    const folder = `${SEMANTICS}/${name}`;
+    const commits = git('log', '--format=%H', `${RELEASED.at(-1)!.commit}..HEAD`, '--', folder);
+    const first = commits.toString().trim().split('\n').at(-1);
+    if (first) expect(git('diff', '--name-only', first, '--', folder).toString(), RULE).toBe('');
+  }
 });
 
 describe.each(RELEASED)('since $version', { timeout: LIMIT_MS }, ({ checksum, commit, version }) => {

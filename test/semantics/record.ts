@@ -3,7 +3,7 @@
  * and its archive. The counts exceed what one entry or one step does, so those limits show in the hashes.
  */
 import { type Cluster, NamedSubscription } from 'decoraft/client';
-import { machineId, toEditCall } from 'decoraft/internal/protocol';
+import { formatPosition, machineId, type TimerId, toEditCall } from 'decoraft/internal/protocol';
 import { getNewestSemantics } from 'decoraft/internal/state-machine';
 import { ClusterAdmin, createToken, type DecoraftNode } from 'decoraft/server';
 import assert from 'node:assert/strict';
@@ -14,7 +14,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
 import { Eraser } from 'decoraft/features/erasure';
 import { PAUSE_SERVICE, PauseServiceClient } from 'decoraft/features/pauses';
-import { beginImport, importData } from '../support/imports.js';
+import { beginImport, importData, importWhole } from '../support/imports.js';
 import { freePeers, until } from '../support/node-process.js';
 import { useBuiltInMachines } from './built-in-machines.js';
 import {
@@ -72,6 +72,7 @@ async function run(): Promise<Expected['results']> {
   await editRow(first, cluster);
   await importPurses(first, ['imported']);
   await importJournal(first);
+  await importWholes(first);
   await useBooths(cluster, 'early');
   await startErrands(first);
   await getRelay(cluster).start(1);
@@ -238,6 +239,54 @@ async function importJournal(node: DecoraftNode): Promise<void> {
   assert.deepEqual(await importData(operator, { machine }, fields), ['kept']);
   assert.deepEqual(await importData(operator, { machine, overwrites: true }, fields), ['replaced']);
   assert.deepEqual(await importData(operator, { machine }, rows), ['created']);
+}
+
+/** A collection with a session of another cluster, each table of a group, and a timer that waits for a message. */
+async function importWholes(node: DecoraftNode): Promise<void> {
+  await using operator = await signIn(node, { secret: SECRET });
+  const part = { kind: 'part', tables: [], timers: [] } as const;
+  const entry = { value: 1, version: 1, expiry: undefined };
+  const stored = new Map([
+    ['imported', { ...entry, owner: undefined }],
+    ['ephemeral', { ...entry, owner: 9_999 }],
+  ]);
+  await beginImport(operator, 'map');
+  await importWhole(operator, 'map', { ...part, fields: { stored, version: 1 } }, () => takeSnapshots(node));
+
+  const [time, machine] = [new Date(), 'journal'];
+  const event = { position: formatPosition({ index: 7, ordinal: 0 }), name: 'onWritten', time, version: 1 };
+  const subscription = {
+    name: 'imported',
+    machine,
+    events: ['onWritten'],
+    whenFull: 'end',
+    hasOverflowed: false,
+  };
+  const key = {
+    principal: 'bob',
+    isOfUser: false,
+    key: 'imported',
+    request: '',
+    used: time,
+    status: 'too-large',
+  };
+  const message = { machine, command: 'write', args: ['imported'], sender: 'old', sent: time };
+  const tables = {
+    _positions: [{ index: 2 ** 47 }],
+    _pauses: [{ machine: 'value' }],
+    _subscriptions: [{ ...subscription, pending: [{ ...event, parameters: [], value: 'old' }] }],
+    _keys: [{ ...key, result: new Uint8Array() }],
+    _messages: ['pending', 'failed'].map((state) => ({ ...message, state })),
+  };
+  const shop = operator.group('shop');
+  const timers = [{ id: 1 as TimerId, dueMs: 0, command: 'add', args: [1] }];
+  await importData(
+    shop,
+    { machine: 'purses', key: 'held' },
+    { ...part, fields: {}, timers, holdsTimers: true },
+  );
+  await takeSnapshots(node);
+  for (const [name, rows] of Object.entries(tables)) await importWhole(operator, name, rows);
 }
 
 /** Transactions, unique keys, counts and a rule that reads another entity, in several partitions. */
