@@ -33,6 +33,11 @@ describe.each(RELEASED)('the build of $version', { timeout: 2 * LIMIT_MS }, ({ c
     onTestFinished(() => deployment.kill());
     await deployment.start(today);
     await deployment.runStep(old, 'write', { first: {} }, { only: ['entities', 'indexes'] });
+    // Its consumers would see positions that go back.
+    if (version === '1.0.0-rc.5')
+      await expect(deployment.runStep(old, 'write', { first: {} }, { only: ['positions'] })).rejects.toThrow(
+        'upgrade Decoraft in the consumer',
+      );
   });
 
   it('has nodes and clients that work through a rolling upgrade, and through the way back', async () => {

@@ -46,6 +46,9 @@ if (existsSync(RECORDING)) {
   process.exit(1);
 }
 
+// The log keeps the stack of a fault, which would name folders of this computer.
+Error.stackTraceLimit = 0;
+
 const directory = mkdtempSync(join(tmpdir(), 'decoraft-recording-'));
 const [dataDir, archive] = [join(directory, 'data'), join(directory, 'archive')];
 const backup = { to: pathToFileURL(archive).href, key: SECRET, intervalMs: 500 };

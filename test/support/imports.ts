@@ -56,6 +56,7 @@ export async function importWhole(
   const common = {
     name,
     source: 'test',
+    hash: 'test',
     dumpedMs: Date.now(),
     overwrites: false,
     isTrial: false,

@@ -13,6 +13,13 @@ export class Inbox extends StateMachine {
   @cmd postLater(delayMs: number, to: string, letter: string): void {
     this.reminder = this.schedule(delayMs, 'post', to, letter);
   }
+  @cmd postAndLeave(to: string): void {
+    this.post(to, 'farewell');
+    this.destroy();
+  }
+  @cmd leaveLater(to: string): void {
+    this.schedule(1, 'postAndLeave', to);
+  }
   @cmd postToAll(letter: string): void {
     this.sendEach(Inbox, 'inboxes', {}).receive(letter);
   }

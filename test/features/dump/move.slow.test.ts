@@ -105,6 +105,9 @@ describe('numbers that other systems store', () => {
     const next = await start();
     await decoraft('import moved');
     expectAbove(await takeTokens(next), split);
+
+    await (await start()).node.splitGroup('inboxes');
+    expect(await decoraft('import moved')).toMatch(/^1: _positions: .*import before you split it/);
   });
 });
 
@@ -148,6 +151,51 @@ describe('pending work', () => {
     await expect
       .poll(() => inboxes.get('bob').read())
       .toEqual([`first from ${ADMIN}`, `second from ${ADMIN}`]);
+  });
+
+  it('runs once although a timer destroys its entity, and again after --overwrite', async () => {
+    const old = await start();
+    await operate('machine pause inboxes');
+    await old.inboxes.get('ada').leaveLater('bob');
+    await old.inboxes.get('bob').post('bob', 'note');
+    await decoraft('dump inboxes _messages --to moved');
+
+    const { client, inboxes } = await start();
+    const letters = [`note from ${ADMIN}`, `farewell from ${ADMIN}`];
+    for (const flags of ['', ' --skip-existing --leave-out', ' --overwrite']) {
+      expect(await decoraft(`import moved${flags}`)).toMatch(/^inboxes: /);
+      await expect
+        .poll(() => client.waitForMessages().then(() => inboxes.get('bob').read()))
+        .toEqual(letters);
+      expect(await decoraft('dump _timers --to timers' + flags.length)).toMatch(/_timers +0/);
+    }
+  });
+
+  it('reaches a machine that was missing at first, and refuses an edited dump', async () => {
+    const old = await start();
+    await operate('machine pause --all');
+    await old.inboxes.get('ada').post('bob', 'first');
+    await decoraft('dump _pauses _messages --to moved');
+    const all = workspace.read('moved/_messages.jsonl');
+    const line = JSON.stringify({
+      ...JSON.parse(all),
+      machine: 'counter',
+      key: null,
+      command: 'increment',
+      args: [],
+    });
+    const manifest = JSON.parse(workspace.read('moved/manifest.json'));
+    manifest.tables.find(({ name }: { name: string }) => name === '_messages').rowCount = 2;
+    workspace.write('moved/manifest.json', `\uFEFF${JSON.stringify(manifest)}`);
+
+    const { node } = await start();
+    workspace.write('moved/_messages.jsonl', all + line.replace('counter', 'missing'));
+    expect(await decoraft('import moved --leave-out')).toMatch(/_messages: 1 created.*no machine missing/s);
+    workspace.write('moved/_messages.jsonl', all + line);
+    expect(await decoraft('import moved')).toContain('_messages: 1 created, 1 unchanged');
+    workspace.write('moved/_messages.jsonl', all.replace('first', 'edited') + line);
+    expect(await decoraft('import moved')).toMatch(/^1: .*had other messages/);
+    expect(node.raft.replica.messages.status.pending).toBe(2);
   });
 
   it('stops the import before its first write if it cannot be carried over', async () => {
@@ -208,10 +256,19 @@ it('a named subscription keeps its events at their positions, and receives later
   });
   expect(later!.position > unread!.position).toBe(true);
 
+  // A consumer that is already waiting receives the imported events.
+  const early = await start();
+  const waiting = consume(early, 1);
+  await expect.poll(() => listNamedSubscriptions(early.client)).toMatchObject([{ consumers: 1 }]);
+  await decoraft('import moved');
+  expect(await waiting).toMatchObject([{ position: before!.position }]);
+
   const used = await start();
   await used.feed.create();
   await used.inboxes.get('eve').receive('newer');
-  expect(await decoraft('import moved')).toMatch(/^1: .*_subscriptions has rows that exist with other data/s);
+  expect(await decoraft('import moved')).toMatch(
+    /^1: .*_subscriptions already exist with other data.*Nothing was imported/s,
+  );
 });
 
 it('an idempotency key of HTTP still returns its first result', async () => {

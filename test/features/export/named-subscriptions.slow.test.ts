@@ -325,6 +325,7 @@ describe('many subscriptions', () => {
     expect([...decodeSnapshotHead(expected.subarray(0, 10_000)).sections.keys()]).toEqual([
       'digest',
       'cursors',
+      'index-offset',
       'export.subscriptions',
     ]);
     await cluster.during(subscribe(ledger, 'audit').delete());

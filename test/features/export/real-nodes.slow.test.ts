@@ -1,5 +1,5 @@
 /** Named subscriptions with tokens and with backups, on a node with sockets and files. */
-import { listNamedSubscriptions, NamedSubscription } from 'decoraft/client';
+import { type Cluster, listNamedSubscriptions, NamedSubscription } from 'decoraft/client';
 import {
   CONSUME_NAMED,
   encodeSessionPositions,
@@ -29,13 +29,16 @@ async function start(options: Partial<NodeOptions> = {}) {
   return { cluster, admin, signIn, ledger: new LedgerClient(admin, 'ledger') };
 }
 
+/** Returns the last argument of `CONSUME_NAMED`. */
+const getConsumeVersion = async (admin: Cluster) => 1 + (await admin.info()).indexOffset!;
+
 it('creating, consuming and deleting need the role decoraft:backend and that of each event', async () => {
   const { admin, signIn } = await start();
   const tryAll = async (...roles: string[]) => {
     const client = await signIn(...roles);
     const bookings = subscribeToBookings(client);
     const [name, machine, events] = ['bookings', 'ledger', [toCall('ledger', 'onBooked').operation]];
-    const args = [name, machine, events, 1];
+    const args = [name, machine, events, await getConsumeVersion(admin)];
     const direct = client.subscribe({ machine: SUBSCRIPTIONS_NAME, operation: CONSUME_NAMED.id, name, args });
     return [await getCode(direct.ready), await getCode(bookings.create()), await getCode(bookings.delete())];
   };
@@ -109,7 +112,14 @@ it(
     const subscribe = async (user: RawUser) => {
       const session = await user.openSession();
       const events = [toCall('ledger', 'onBooked').operation];
-      const call = toCall(SUBSCRIPTIONS_NAME, 'consume', 'bookings', 'ledger', events, 1);
+      const call = toCall(
+        SUBSCRIPTIONS_NAME,
+        'consume',
+        'bookings',
+        'ledger',
+        events,
+        await getConsumeVersion(admin),
+      );
       const { index } = await user.propose({
         kind: 'subscribe',
         origin: { session, sequence: 1, acknowledged: 0 },

@@ -54,7 +54,7 @@ export async function hasManifest(folder: string): Promise<boolean> {
 
 export async function readDumpManifest(folder: string): Promise<Manifest> {
   try {
-    const manifest = JSON.parse(await readFile(join(folder, MANIFEST), 'utf8')) as Manifest;
+    const manifest = JSON.parse(new TextDecoder().decode(await readFile(join(folder, MANIFEST)))) as Manifest;
     if (manifest.format === FORMAT) return manifest;
     throw new Error(`it has the format ${manifest.format}, but this version reads ${FORMAT}`);
   } catch (cause) {

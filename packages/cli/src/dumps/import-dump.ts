@@ -67,18 +67,21 @@ interface DumpedTimer extends Pick<Row, 'length' | 'place'> {
 export class DumpSource implements Source {
   readonly machine: string;
   readonly field = undefined;
+  readonly dumped: DumpedTable;
   timers: Item[] = [];
   readonly #options: DumpSourceOptions;
   readonly #conversions = new Map<Target, Conversion>();
 
   constructor(options: DumpSourceOptions) {
     this.machine = options.machine;
+    this.dumped = options.fields.dumped;
     this.#options = options;
   }
 
   async *read(pass: Pass): AsyncGenerator<Item | Whole> {
     const { fields, tables } = this.#options;
     const timers = await this.#readTimers(pass);
+    const mayHaveFired = timers.size > 0 && (await pass.hasBegunTimers(this.dumped));
     const cursors: Cursor[] = [];
     this.timers = [];
     try {
@@ -87,7 +90,11 @@ export class DumpSource implements Source {
         cursors.push({ file, field: file.dumped.table.field!, rows, next: (await rows.next()).value });
       }
       for await (const row of readRows(pass, fields)) {
-        yield* this.#readInstance(pass, row, cursors, timers.get(toAddress(row, COLUMN.key)) ?? []);
+        const own = timers.get(toAddress(row, COLUMN.key)) ?? [];
+        for await (const read of this.#readInstance(pass, row, cursors, own)) {
+          // A timer may have destroyed its entity, and would fire again in a new one.
+          yield mayHaveFired && own.length > 0 && !('whole' in read) ? { ...read, isDone: true } : read;
+        }
         // An instance with a problem leaves its rows, and so does a table that a migration drops.
         for (const cursor of cursors) while (await takeRow(cursor, row));
       }

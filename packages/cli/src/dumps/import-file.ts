@@ -45,6 +45,8 @@ export interface Item<Data = ImportedData> {
   readonly key: string;
   readonly data: Data;
   readonly origin: ImportOrigin | undefined;
+  /** Whether an earlier import has stored it, whatever has happened to it since. */
+  readonly isDone?: true;
 }
 
 /** A collection, or the rows that one of Decoraft's own tables has for a group. */
@@ -53,6 +55,8 @@ export interface Whole extends Pick<Item, 'place'> {
   /** The group of the dump. */
   readonly group: string;
   readonly dumped: DumpedTable;
+  /** Tells the wholes of one table and group apart. */
+  readonly machine?: string | undefined;
   readonly whole: ImportedWhole;
 }
 
@@ -64,6 +68,8 @@ export interface Pass {
   find(group: string, machine: string): Promise<Target | undefined>;
   /** Whether the import has kept an instance that has other data. The check must have made the same call. */
   isKept(target: Target, key: string): boolean;
+  /** Whether an earlier import has stored all instances of this table, so that their timers may have fired. */
+  hasBegunTimers(dumped: DumpedTable): Promise<boolean>;
   /** Notes rows that cannot be imported. The reason follows the word "because", and names the remedy. */
   leaveOut(table: string, reason: string, count?: number): void;
   /** Loads the user's classes, which only an older dump needs. */
@@ -85,6 +91,8 @@ export interface Source {
   readonly isSilent?: boolean;
   /** The parts with the timers of the instances that the last {@link read} has found. */
   readonly timers?: readonly Item[];
+  /** Set if the source has timers. */
+  readonly dumped?: DumpedTable;
 }
 
 export interface DumpedTable {

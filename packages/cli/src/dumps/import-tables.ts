@@ -48,12 +48,15 @@ export function createLeftOutSource(file: DumpFile): Source {
     isSilent: true,
     // oxlint-disable-next-line require-yield -- No row can be imported.
     async *read(pass) {
-      for await (const { cells } of readRows(pass, file)) pass.leaveOut(table.name, explain(cells['ended']));
+      for await (const { cells } of readRows(pass, file)) {
+        // A machine without fields, such as `Channels`, has nothing to lose.
+        if (JSON.stringify(cells[COLUMN.value]) !== '{}') pass.leaveOut(table.name, explain(cells['ended']));
+      }
     },
   };
 }
 
-/** Yields one whole for each group. */
+/** Yields one whole for each group and machine, so that a later import can add the rows of a machine that was missing. */
 export function createGroupTableSource(file: DumpFile): Source {
   const { dumped, label } = file;
   const { machine: name, rowType = MESSAGE_ROW } = dumped.table;
@@ -62,7 +65,7 @@ export function createGroupTableSource(file: DumpFile): Source {
   const workflows = new Set(dumped.manifest.tables.filter(hasRuns).map(({ machine }) => machine));
 
   async function* read(pass: Pass): AsyncGenerator<Whole> {
-    const byGroup = new Map<string, GroupRow[]>();
+    const wholes = new Map<string, { readonly group: string; readonly rows: GroupRow[] }>();
     const withKeptReceivers = new Set<string>();
     for await (const { cells, group, place } of readRows(pass, file)) {
       const row = pass.attempt(place, () => {
@@ -80,12 +83,14 @@ export function createGroupTableSource(file: DumpFile): Source {
         continue;
       }
       if (message && pass.isKept(target!, message.key ?? '')) withKeptReceivers.add(group);
-      if (!byGroup.has(group)) byGroup.set(group, []);
-      byGroup.get(group)!.push(row);
+      const id = `${group} ${row.machine}`;
+      if (!wholes.has(id)) wholes.set(id, { group, rows: [] });
+      wholes.get(id)!.rows.push(row);
     }
     const path = label.slice(0, -1);
-    for (const [group, rows] of byGroup) {
-      if (!withKeptReceivers.has(group)) yield { name, group, place: path, dumped, whole: rows };
+    for (const { group, rows } of wholes.values()) {
+      const { machine } = rows[0]!;
+      if (!withKeptReceivers.has(group)) yield { name, group, machine, place: path, dumped, whole: rows };
       else {
         const reason = 'a receiver exists with other data, and may have run its messages';
         pass.leaveOut(name, `${reason}; if it has not, run \`decoraft import ${path}\``, rows.length);

@@ -1,12 +1,18 @@
 /** Reads each source twice: first to check all rows, and then to send them. So a wrong type changes nothing. */
 import { getErrorMessageWithoutCode } from 'decoraft/internal/base';
 import { type ImportDestination, TIMERS_TABLE } from 'decoraft/internal/features/dump';
-import { type ImportedPart, POSITIONS_TABLE, toJson } from 'decoraft/internal/protocol';
+import {
+  DEFAULT_GROUP,
+  type ImportedPart,
+  POSITIONS_TABLE,
+  STEPS_TABLE,
+  toJson,
+} from 'decoraft/internal/protocol';
 import { encodeImportedData, toActivatedOperations } from 'decoraft/internal/features/replay';
 import { basename } from 'pathe';
 import type { Invocation } from '../history/history-command.js';
 import { formatCount, formatNumber } from '../output.js';
-import type { Item, Pass, Source, Target, Whole } from './import-file.js';
+import type { DumpedTable, Item, Pass, Source, Target, Whole } from './import-file.js';
 import { sendWhole } from './send-whole.js';
 
 const MAX_PROBLEMS = 20;
@@ -24,6 +30,7 @@ const OUTCOMES = ['created', 'replaced', 'unchanged', 'kept', 'erased since the 
 
 export interface ImporterFlags {
   readonly group?: string;
+  readonly into?: string;
   readonly overwrite?: true;
   readonly skipExisting?: true;
 }
@@ -83,7 +90,9 @@ export class Importer {
   }
 
   /** Must follow all other data: an overdue timer fires at once, and its messages would create their receivers. */
-  storeTimers(sources: readonly Source[]): Promise<readonly string[]> {
+  async storeTimers(sources: readonly Source[]): Promise<readonly string[]> {
+    for (const { dumped, timers = [] } of sources)
+      if (dumped && timers.length > 0) await this.#markTimers(dumped, { isTrial: false });
     return this.#storeAll(sources.flatMap(({ timers = [] }) => timers));
   }
 
@@ -114,16 +123,31 @@ export class Importer {
       const counts = await sendWhole(this.#destination, read, { group, isTrial, overwrites });
       if (name !== POSITIONS_TABLE)
         for (const [status, count] of Object.entries(counts)) this.#count(name, status as Outcome, count);
-      if (!counts.kept || skipExisting) return;
-      const remedy = Array.isArray(whole) ? 'delete them in the cluster,' : 'add --overwrite,';
-      const problem = Array.isArray(whole) ? `${name} has rows that exist` : `${name} already exists`;
-      this.#addProblem(place, `${problem} with other data; ${remedy} or add --skip-existing`);
+      if (counts.kept && !skipExisting) this.#addProblem(place, explainKept(read));
     } catch (thrown) {
       const { code } = Object(thrown);
       const reason = getErrorMessageWithoutCode(thrown);
       if (Array.isArray(whole) && TABLE_REFUSALS.includes(code)) this.#leaveOut(name, reason, whole.length);
       else if (ROW_ERRORS.includes(code)) this.#addProblem(place, reason);
       else throw thrown;
+    }
+  }
+
+  /** Stores the receipt that precedes the timers of a table. Returns whether it existed. */
+  async #markTimers(dumped: DumpedTable, { isTrial }: { readonly isTrial: boolean }): Promise<boolean> {
+    const { group = '', into = '' } = this.#invocation.options;
+    const step = { name: STEPS_TABLE, group, machine: into, place: '', dumped, whole: [{}] };
+    try {
+      const counts = await sendWhole(this.#destination, step, {
+        group: DEFAULT_GROUP,
+        isTrial,
+        overwrites: false,
+      });
+      return counts.unchanged !== undefined;
+    } catch (thrown) {
+      // A cluster keeps no receipts before it has finished its upgrade from 1.0.0-rc.5.
+      if (TABLE_REFUSALS.includes(Object(thrown).code)) return false;
+      throw thrown;
     }
   }
 
@@ -151,6 +175,8 @@ export class Importer {
           if (Object(thrown).code !== 'NotFound') throw thrown;
           return undefined;
         }),
+      hasBegunTimers: async (dumped) =>
+        !options.overwrite && (await this.#markTimers(dumped, { isTrial: true })),
       isKept: (target, key) => this.#getKeptKeys(target).has(key),
       leaveOut: (table, reason, count) => this.#leaveOut(table, reason, count),
       loadProgram: this.#loadProgram,
@@ -204,8 +230,9 @@ export class Importer {
 
   /** Sends items of one instance as one command. */
   async #send(items: readonly Item[]): Promise<readonly Reply[]> {
-    const { data, key, origin, place, target } = items[0]!;
+    const { data, isDone, key, origin, place, target } = items[0]!;
     const replyAll = (outcome: Outcome): readonly Reply[] => items.map((item) => ({ item, outcome }));
+    if (isDone) return replyAll('unchanged');
     if (data.kind === 'rows' && this.#keptKeys.get(target)?.has(key)) return replyAll('kept');
     const joined =
       data.kind === 'rows'
@@ -266,6 +293,16 @@ export class Importer {
   #addProblem(place: string, problem: string): void {
     if (this.problems.length < MAX_PROBLEMS) this.problems.push(`${place}: ${problem}`);
   }
+}
+
+/** A new cluster usually has such data because its workers have started before the import. */
+function explainKept({ name, whole }: Whole): string {
+  const problem = Array.isArray(whole) ? `some of ${name} already exist` : `${name} already exists`;
+  const replace = Array.isArray(whole) ? '' : '--overwrite replaces the data of the cluster. ';
+  return (
+    `${problem} with other data; start an empty cluster without its workers, and import before they run. ` +
+    `${replace}--skip-existing drops the data of the dump, with its pending work`
+  );
 }
 
 const toTableName = (machine: string, field: string | undefined): string =>

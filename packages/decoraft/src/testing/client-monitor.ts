@@ -6,9 +6,15 @@ import {
   type SubscriptionState,
   type Unsubscribe,
 } from '../toolkit/client/index.js';
-import { cmd, defineOperations, event, StateMachine, sub } from '../toolkit/state-machine/index.js';
-import { getRunning } from '../toolkit/state-machine/api/machine.js';
-import type { InstanceChange } from '../toolkit/state-machine/transaction/changes.js';
+import {
+  cmd,
+  defineOperations,
+  event,
+  getRunning,
+  type InstanceChange,
+  StateMachine,
+  sub,
+} from '../toolkit/state-machine/index.js';
 import type { SimulatedProcess } from './simulated-process.js';
 
 /** The name under which every simulated node registers it, in addition to the user's machines. */

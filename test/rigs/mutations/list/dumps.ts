@@ -4,6 +4,7 @@ const SOURCE = 'packages/decoraft/src';
 const COMMANDS = 'test/features/dump/commands.slow.test.ts';
 const IMPORT_DUMP = 'test/features/dump/import-dump.slow.test.ts';
 const IMPORT_SELECT = 'test/features/dump/import-select.slow.test.ts';
+const MOVE = 'test/features/dump/move.slow.test.ts';
 const RECORDS = 'test/features/dump/records.slow.test.ts';
 
 export const DUMPS: readonly Mutation[] = [
@@ -113,7 +114,7 @@ export const DUMPS: readonly Mutation[] = [
   },
   {
     name: 'import: a new timer gets an ID that the data may store',
-    file: `${SOURCE}/toolkit/state-machine/features/operator/imports.ts`,
+    file: `${SOURCE}/toolkit/state-machine/features/operator/imported-data.ts`,
     find: 'TIMER_IDS_PER_MS = 1_000',
     replace: 'TIMER_IDS_PER_MS = 0',
     test: IMPORT_DUMP,
@@ -198,5 +199,45 @@ export const DUMPS: readonly Mutation[] = [
     replace: '...laterErasures.slice(0, 0),',
     test: COMMANDS,
     title: 'keeps an erased one out',
+  },
+  {
+    name: 'import: a repeated import runs its messages again',
+    file: `${SOURCE}/toolkit/state-machine/features/operator/import-wholes.ts`,
+    find: 'if (isRepeated) return { unchanged: rows',
+    replace: 'if (isRepeated && !rows) return { unchanged: rows',
+    test: MOVE,
+    title: 'keeps its pause',
+  },
+  {
+    name: 'import: overdue timers overtake the messages',
+    file: `${SOURCE}/toolkit/state-machine/replica/messages/messages.ts`,
+    find: 'heldTimers.has(machine)',
+    replace: 'heldTimers.size < 0',
+    test: MOVE,
+    title: 'before the overdue timers',
+  },
+  {
+    name: 'import: the sessions of the old cluster keep their locks',
+    file: `${SOURCE}/toolkit/state-machine/features/operator/import-collection.ts`,
+    find: 'of sessions)',
+    replace: 'of sessions.slice(0, 0))',
+    test: MOVE,
+    title: 'arrives in many pieces',
+  },
+  {
+    name: 'a restored group keeps the offset of its indexes',
+    file: `${SOURCE}/toolkit/state-machine/replica/common/index-offset.ts`,
+    find: 'start.shown >= index',
+    replace: 'start.shown >= 0',
+    test: MOVE,
+    title: 'rise in a new cluster',
+  },
+  {
+    name: 'the child of a split begins below the shown indexes',
+    file: `${SOURCE}/features/placement/node/start-split.ts`,
+    find: '(info.indexOffset ?? 0)',
+    replace: '0',
+    test: MOVE,
+    title: 'rise through a split',
   },
 ];

@@ -166,8 +166,8 @@ class Dumper {
       else if (error || !messages.ranges.isObsolete(message)) this.#addMessage(group, message, error);
     }
     for (const own of replica.features.groupTables.values()) {
-      const table = this.#openGroupTable(own.name, own.rowType);
-      for (const row of (table && own.list?.()) ?? []) table!.add({ group }, row, this.#createWriter());
+      const table = own.list && this.#openGroupTable(own.name, own.rowType);
+      if (table) for (const row of own.list!()) table.add({ group }, row, this.#createWriter());
     }
   }
 

@@ -208,11 +208,19 @@ export class NamedSubscriptions implements ReplicaFeature, NamedTopics, EventSin
 
   /** Returns the topic for the arguments of {@link CONSUME_NAMED}. Throws like {@link create}. */
   select(parameters: readonly unknown[]): NamedTopic {
-    const [selection, version] = splitNamedArguments<number>(parameters);
+    const [selection, given] = splitNamedArguments<number>(parameters);
     const [name, machine] = selection;
     const topic = this.#findOpen(selection);
     if (!topic) throw createDeletedError(selection);
-    if (this.#getTable(selection).activated.version === version) return topic;
+    const { version } = this.#getTable(selection).activated;
+    if (given === version + this.#core.indexOffset.value) return topic;
+    if (given === version) {
+      const problem = 'a client of 1.0.0-rc.5 would show positions that go back in this cluster';
+      throw new DecoraftError(
+        'SchemaMismatch',
+        `subscription ${name}: ${problem}; upgrade Decoraft in the consumer`,
+      );
+    }
     throw new DecoraftError('Unavailable', `subscription ${name}: ${machine} was just upgraded; retry`);
   }
 

@@ -4,6 +4,7 @@ import {
   canonicalDecode,
   canonicalEncode,
   checkNamedSelection,
+  compareEventPositions,
   formatPosition,
   type ImportStatus,
   MAX_NAMED_SUBSCRIPTIONS,
@@ -49,6 +50,8 @@ export function createNamedTable(
   getTopics: () => readonly NamedTopic[],
   replace: (topics: readonly NamedTopic[]) => void,
 ): GroupTable<DumpedSubscription> {
+  const find = (row: DumpedSubscription): NamedTopic | undefined =>
+    getTopics().find(({ name }) => name === row.name);
   return {
     name: '_subscriptions',
     rowType:
@@ -56,33 +59,38 @@ export function createNamedTable(
       'pending: { position: string; name: string; time: Date; version: number; parameters: unknown[]; value: unknown }[] }',
     hasUserData: true,
     list: () => getTopics().map((topic) => toRow(core, topic)),
+    compare: (rows) => rows.map((row) => compare(find(row), toTopic(core, row))),
     adopt(rows) {
-      const topics = new Map(getTopics().map((topic) => [topic.name, topic]));
-      const statuses = rows.map((row) => addTopic(topics, toTopic(core, row)));
-      if (topics.size > MAX_NAMED_SUBSCRIPTIONS) {
-        const problem = `the group would exceed its limit of ${MAX_NAMED_SUBSCRIPTIONS} named subscriptions`;
+      const pairs = rows.map((row) => ({ known: find(row), imported: toTopic(core, row) }));
+      const added = pairs.flatMap(({ imported, known }) => (known ? [] : imported));
+      const names = new Set([...getTopics(), ...added].map(({ name }) => name));
+      if (names.size > MAX_NAMED_SUBSCRIPTIONS || names.size < getTopics().length + added.length) {
+        const problem = `a group has at most ${MAX_NAMED_SUBSCRIPTIONS} named subscriptions, with different names`;
         throw new DecoraftError('InvalidArgument', `${problem}; delete some`);
       }
-      replace([...topics.values()]);
+      const statuses = pairs.map(({ imported, known }) => {
+        const status = compare(known, imported);
+        if (!known || status !== 'created') return status;
+        for (const { position, value } of imported.from(0)) known.publish(position, value);
+        core.effects.addNotices([{ kind: 'events', key: known.key }]);
+        return status;
+      });
+      replace([...getTopics(), ...added]);
       core.features.settingsChanged();
       return statuses;
     },
   };
 }
 
-/** Older events must not follow newer ones, so only a subscription that was never used gives way. */
-function addTopic(topics: Map<string, NamedTopic>, imported: NamedTopic): ImportStatus {
-  const known = topics.get(imported.name);
-  const isSame = known?.key === imported.key;
-  if (isSame && describeBacklog(known) === describeBacklog(imported)) return 'unchanged';
-  const isUnused = isSame && known.count + known.subscriptions.size === 0 && !known.acknowledged;
-  if (known && !isUnused) return 'kept';
-  topics.set(imported.name, imported);
-  return 'created';
-}
-
-function describeBacklog({ first, hasOverflowed }: NamedTopic): string {
-  return first ? formatPosition(readPosition(first)) : String(hasOverflowed);
+/** Older events must not follow newer ones. So an existing subscription only takes them if it never had an event. */
+function compare(known: NamedTopic | undefined, imported: NamedTopic): ImportStatus {
+  if (!known) return 'created';
+  if (known.key !== imported.key || known.hasOverflowed !== imported.hasOverflowed) return 'kept';
+  if (!imported.first) return 'unchanged';
+  if (!known.first) return known.acknowledged ? 'kept' : 'created';
+  return compareEventPositions(readPosition(known.first), readPosition(imported.first)) === 0
+    ? 'unchanged'
+    : 'kept';
 }
 
 function toRow({ codec, machines }: ReplicaCore, topic: NamedTopic): DumpedSubscription {

@@ -5,6 +5,7 @@ import {
   type MachineDefinition,
   type MachineId,
 } from '../../toolkit/protocol/index.js';
+import { findActivated } from '../../toolkit/state-machine/features/operator/intervention.js';
 import { createSection } from '../../toolkit/state-machine/replica/common/sections.js';
 import type { ReplicaCore } from '../../toolkit/state-machine/replica/replica-core.js';
 import type {
@@ -140,7 +141,7 @@ export class Pauses implements ReplicaFeature {
   }
 
   #import(rows: readonly PausedMachine[]): readonly ImportStatus[] {
-    const ids = rows.flatMap(({ machine }) => this.#select(machine));
+    const ids = rows.flatMap(({ machine }) => this.#select(findActivated(this.#core, machine).name));
     const { epoch, machines } = this.#order;
     this.adopt({ epoch, machines: [...new Set([...machines, ...ids])] });
     this.update();

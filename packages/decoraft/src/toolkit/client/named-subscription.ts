@@ -172,7 +172,7 @@ export class NamedSubscription<
       const { indexOffset = 0, version } = await this.#create({ signal }, mayCreate);
       // A new subscription would hide that events were deleted while this consumer was away.
       mayCreate = false;
-      return { call: createCall(CONSUME_NAMED, [...this.#selection, version]), indexOffset };
+      return { call: createCall(CONSUME_NAMED, [...this.#selection, version + indexOffset]), indexOffset };
     };
     const decode = (event: QueuedEvent) => this.#decode(event);
     const consumer = new Consumer({ ...options, cluster: this.#cluster, what, prepare, decode, handler });

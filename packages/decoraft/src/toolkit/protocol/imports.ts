@@ -48,7 +48,7 @@ export const SKIP_ERASED = /* @__PURE__ */ declare('skipErased', { machine: { ki
 /** Sends a piece of an {@link ImportedWhole}. Its one argument is an {@link ImportPiece}. Returns {@link ImportCounts}. */
 export const IMPORT_PIECE = /* @__PURE__ */ declare('piece', {
   piece: /* @__PURE__ */ parseSchema(
-    '{ name: string; source: string; dumpedMs: number; overwrites: boolean; isTrial: boolean; size: number; offset: number; data: Secret }',
+    '{ name: string; source: string; hash: string; dumpedMs: number; overwrites: boolean; isTrial: boolean; size: number; offset: number; data: Secret }',
   ),
 });
 
@@ -58,6 +58,8 @@ export const MAX_WHOLE_BYTES = 2 ** 30;
 /** The tables of a dump that belong to a group, and to none of its machines. Features add further ones. */
 export const MESSAGES_TABLE = '_messages';
 export const POSITIONS_TABLE = '_positions';
+/** No dump has this table. An import stores a row for its receipt, which marks a step as done. */
+export const STEPS_TABLE = '_steps';
 
 /** The type of {@link DumpedMessage}. */
 export const MESSAGE_ROW =
@@ -162,6 +164,8 @@ export interface ImportPiece {
   readonly name: string;
   /** With `name` and `dumpedMs`, it identifies the whole in a repeated import. */
   readonly source: string;
+  /** Differs if the dump was edited, or if other rows were left out. */
+  readonly hash: string;
   readonly dumpedMs: number;
   readonly overwrites: boolean;
   /** Whether the group only checks the whole. */

@@ -66,7 +66,10 @@ export const DELETE_NAMED = /* @__PURE__ */ createOperation('delete', 'cmd', {})
 /** Drops the oldest event if it has this position, and returns whether it did. */
 export const SKIP_NAMED = /* @__PURE__ */ createOperation('skip', 'cmd', { position: { kind: 'string' } });
 
-/** Takes the `version` of {@link EventContracts}. Its values are {@link StoredEvent}s. */
+/**
+ * Takes the sum of `version` and `indexOffset` in {@link EventContracts}, which shows that the consumer uses both. Its
+ * values are {@link StoredEvent}s.
+ */
 export const CONSUME_NAMED = /* @__PURE__ */ createOperation('consume', 'sub', {
   version: { kind: 'number' },
 });

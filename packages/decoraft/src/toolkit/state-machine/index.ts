@@ -94,7 +94,14 @@ export { areEqualOutcomes, type WatchedResult } from './replica/live/live-result
 export { getSources } from './realm/context.js';
 export { dependOnKey, invalidateKey } from './replica/live/reads.js';
 export { assertAccessDeclared } from './features/access/declaration.js';
-export { type AccessRule, type CommandContext, StateMachine, type ValueCodec } from './api/machine.js';
+export {
+  type AccessRule,
+  type CommandContext,
+  getRunning,
+  StateMachine,
+  type ValueCodec,
+} from './api/machine.js';
+export type { InstanceChange } from './transaction/changes.js';
 export {
   type DeepReadonly,
   type ReadonlyElement,

@@ -55,7 +55,10 @@ export class ImportedCollection {
     const user = this.#findUser(current);
     if (user === undefined) return 'replaced';
     const problem = `${this.#machine.name} cannot be overwritten while session ${user} uses it`;
-    throw new DecoraftError('InvalidArgument', `${problem}; stop its clients, or use --skip-existing`);
+    throw new DecoraftError(
+      'InvalidArgument',
+      `${problem}; stop that client or worker, also if it runs within a node, and wait until its session has ended`,
+    );
   }
 
   store(dumpedMs: number, position: CommandPosition): void {

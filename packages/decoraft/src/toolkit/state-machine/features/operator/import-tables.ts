@@ -1,5 +1,5 @@
 /** The {@link GroupTable}s of the core. Features have their own. */
-import { bytesToKey, isErrorCode } from '../../../base/index.js';
+import { bytesToKey, DecoraftError, isErrorCode } from '../../../base/index.js';
 import {
   type DumpedMessage,
   type ImportStatus,
@@ -7,6 +7,7 @@ import {
   MESSAGES_TABLE,
   type MessageError,
   POSITIONS_TABLE,
+  STEPS_TABLE,
 } from '../../../protocol/index.js';
 import type { Message } from '../../replica/common/delivery.js';
 import { MAX_ERROR_LENGTH } from '../../replica/messages/capacity.js';
@@ -19,17 +20,44 @@ import { findActivated } from './intervention.js';
 /** Far above the index of any real group, and far below the unsafe integers. */
 const MAX_IMPORTED_INDEX = 2 ** 52;
 
+export const STEPS: GroupTable = {
+  name: STEPS_TABLE,
+  rowType: '{}',
+  adopt: (rows) => rows.map(() => 'created'),
+};
+
+interface DumpedPosition {
+  readonly index: number;
+}
+
 /** A part of a split group is ahead of the clock, so the offset of a new group may be too low for its entities. */
-export function createPositionsTable(core: ReplicaCore): GroupTable<{ readonly index: number }> {
+export function createPositionsTable(core: ReplicaCore): GroupTable<DumpedPosition> {
+  const getShown = (): number => core.appliedIndex + core.indexOffset.value;
+  // The parts of a split group must stay far apart, so that an index identifies an entry in all of them.
+  const compare = (rows: readonly DumpedPosition[]): readonly ImportStatus[] => {
+    const isOfOlderGroup = rows.some(({ index }) => index < core.indexOffset.value);
+    if (
+      core.features.ownership.hasNeighbours &&
+      isOfOlderGroup &&
+      rows.some(({ index }) => index > getShown())
+    )
+      throw new DecoraftError(
+        'NotFound',
+        'context.index could go back in a split group; import before you split it',
+      );
+    return rows.map(() => 'unchanged');
+  };
   return {
     name: POSITIONS_TABLE,
     rowType: '{ index: number }',
-    list: () => [{ index: core.appliedIndex + core.indexOffset.value }],
-    adopt: (rows) =>
-      rows.map(({ index }) => {
-        const shown = Math.min(Math.ceil(index) || 0, MAX_IMPORTED_INDEX);
-        return core.indexOffset.raise(core.commands.index, shown) ? 'replaced' : 'unchanged';
-      }),
+    list: () => [{ index: getShown() }],
+    compare,
+    adopt(rows) {
+      const statuses = compare(rows);
+      for (const { index } of core.features.ownership.hasNeighbours ? [] : rows)
+        core.indexOffset.raise(core.commands.index, Math.min(Math.ceil(index) || 0, MAX_IMPORTED_INDEX));
+      return statuses;
+    },
   };
 }
 

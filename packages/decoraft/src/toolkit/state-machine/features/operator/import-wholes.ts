@@ -19,6 +19,7 @@ import {
   type ImportStatus,
   type MachineId,
   MAX_WHOLE_BYTES,
+  MESSAGES_TABLE,
   parseSchema,
   readMany,
   type SessionId,
@@ -48,23 +49,24 @@ export class WholeImports implements ReplicaFeature {
       const { pieces, session } = this.#received;
       if (this.#receipts.size === 0 && pieces.length === 0) return undefined;
       const writer = new ByteWriter().u53(session).u32(this.#receipts.size);
-      for (const receipt of this.#receipts) writer.text(receipt);
+      for (const [receipt, hash] of this.#receipts) writer.text(receipt).text(hash);
       return { head: writer.finish(), chunks: [...pieces] };
     },
     decode: (data) => {
       const reader = data && new ByteReader(data.head);
       const received = createReceived(reader?.u53());
-      const receipts = reader ? readMany(reader, () => reader.text()) : [];
+      const receipts = reader ? readMany(reader, () => [reader.text(), reader.text()] as const) : [];
       for (const piece of data?.chunks ?? []) addPiece(received, piece);
       return () => {
         this.#received = received;
-        this.#receipts = new Set(receipts);
+        this.#receipts = new Map(receipts);
       };
     },
   };
   readonly #core: ReplicaCore;
   #received = createReceived();
-  #receipts = new Set<string>();
+  /** The hash of each stored whole. */
+  #receipts = new Map<string, string>();
 
   constructor(core: ReplicaCore) {
     this.#core = core;
@@ -75,7 +77,7 @@ export class WholeImports implements ReplicaFeature {
   }
 
   machineRemoved(machine: MachineId): void {
-    for (const receipt of this.#receipts)
+    for (const receipt of this.#receipts.keys())
       if (receipt.startsWith(`${machine} `)) this.#receipts.delete(receipt);
   }
 
@@ -103,26 +105,34 @@ export class WholeImports implements ReplicaFeature {
 
   /** Runs `IMPORT_PIECE`. */
   receive(piece: ImportPiece, session: SessionId | undefined, position: CommandPosition): ImportCounts {
-    const { dumpedMs, isTrial, name, overwrites, source } = piece;
+    const { dumpedMs, hash, isTrial, name, overwrites, source } = piece;
     const table = this.findTable(piece);
     const whole = this.#collect(piece, session);
     if (!whole) return {};
     const receiver = table ? name : findActivatedId(this.#core, name);
     const receipt = `${receiver} ${dumpedMs} ${source}`;
-    const isRepeated = this.#receipts.has(receipt);
+    // `--overwrite` returns the receivers to their state before the messages.
+    const startsOver = overwrites && (!table || name === MESSAGES_TABLE);
+    const storedHash = startsOver ? undefined : this.#receipts.get(receipt);
+    const isRepeated = storedHash === hash;
     let statuses: readonly ImportStatus[];
     if (table) {
-      const rows = checkRows(table, whole);
-      if (isRepeated || isTrial) return { unchanged: rows.length };
-      statuses = table.adopt(rows as never[]);
+      const rows = checkRows(table, whole) as never[];
+      if (isRepeated) return { unchanged: rows.length };
+      if (storedHash !== undefined && name === MESSAGES_TABLE)
+        throw refuse(
+          'an earlier import of this dump had other messages for that machine; run the missing ones yourself',
+        );
+      if (isTrial) return countStatuses(table.compare?.(rows) ?? []);
+      statuses = table.adopt(rows);
     } else {
-      if (isRepeated && !overwrites) return { unchanged: 1 };
+      if (isRepeated) return { unchanged: 1 };
       const collection = new ImportedCollection(this.#core, findImportTarget(this.#core, name), whole);
       statuses = [collection.compare(overwrites)];
       if (isTrial) return countStatuses(statuses);
       if (statuses[0] === 'created' || statuses[0] === 'replaced') collection.store(dumpedMs, position);
     }
-    if (!statuses.includes('kept')) this.#receipts.add(receipt);
+    if (!statuses.includes('kept')) this.#receipts.set(receipt, hash);
     return countStatuses(statuses);
   }
 

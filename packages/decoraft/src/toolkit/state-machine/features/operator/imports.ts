@@ -53,7 +53,7 @@ import type {
 import type { ReplicaCore } from '../../replica/replica-core.js';
 import type { TimerStore } from '../../replica/timers/timers.js';
 import { Entity } from '../../store/entities/entity.js';
-import { createMessagesTable, createPositionsTable } from './import-tables.js';
+import { createMessagesTable, createPositionsTable, STEPS } from './import-tables.js';
 import { WholeImports } from './import-wholes.js';
 import { type Bookkeeping, type FoundInstance, ImportWriter } from './import-writer.js';
 import { checkImportedData, decodeImportedData, getNextTimerId } from './imported-data.js';
@@ -116,7 +116,7 @@ export class Imports implements ReplicaFeature {
     this.#core = core;
     this.#wholes = new WholeImports(core);
     this.parts = [this.#wholes, this.#hold];
-    this.groupTables = [createPositionsTable(core), createMessagesTable(core)];
+    this.groupTables = [createPositionsTable(core), createMessagesTable(core), STEPS];
   }
 
   /** Returns the table that describes a call, if it belongs to an import. */

@@ -49,10 +49,8 @@ export class IndexOffset {
     if (index < MIN_INDEX_JUMP) this.raise(index, getIndexJump(timeMs - INDEX_EPOCH_MS));
   }
 
-  /** Makes programs see at least `shown` for the entry at `index`. Returns whether that has changed the offset. */
-  raise(index: number, shown: number): boolean {
-    if (shown <= index + this.value) return false;
-    this.#start = { index, shown };
-    return true;
+  /** Makes programs see at least `shown` for the entry at `index`. */
+  raise(index: number, shown: number): void {
+    if (shown > index + this.value) this.#start = { index, shown };
   }
 }

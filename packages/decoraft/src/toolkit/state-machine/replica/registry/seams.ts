@@ -105,10 +105,12 @@ export interface GroupTable<Row = never> {
   readonly rowType: string;
   /** Whether an erasure would search the rows. */
   readonly hasUserData?: boolean;
-  /** Called for each part of a split group, outside of any entry. */
+  /** A dump calls this for each part of a split group, outside of any entry. */
   list?(): Iterable<object>;
   /** Returns the reason why the group cannot take the rows, with the remedy. */
   findObstacle?(): string | undefined;
+  /** Returns the result that {@link adopt} would have. Needed if it may keep other data. */
+  compare?(rows: readonly Row[]): readonly ImportStatus[];
   /** Stores rows whose type was checked. Changes nothing if it throws. */
   adopt(rows: readonly Row[]): readonly ImportStatus[];
 }
