@@ -1,5 +1,5 @@
 /** Named subscriptions with tokens and with backups, on a node with sockets and files. */
-import { type Cluster, listNamedSubscriptions, NamedSubscription } from 'decoraft/client';
+import { listNamedSubscriptions, NamedSubscription } from 'decoraft/client';
 import {
   CONSUME_NAMED,
   encodeSessionPositions,
@@ -30,15 +30,15 @@ async function start(options: Partial<NodeOptions> = {}) {
 }
 
 /** Returns the last argument of `CONSUME_NAMED`. */
-const getConsumeVersion = async (admin: Cluster) => 1 + (await admin.info()).indexOffset!;
+const getConsumeVersion = ({ nodes }: SecureCluster) => 1 + nodes.get('a')!.raft.replica.indexOffset.value;
 
 it('creating, consuming and deleting need the role decoraft:backend and that of each event', async () => {
-  const { admin, signIn } = await start();
+  const { admin, cluster, signIn } = await start();
   const tryAll = async (...roles: string[]) => {
     const client = await signIn(...roles);
     const bookings = subscribeToBookings(client);
     const [name, machine, events] = ['bookings', 'ledger', [toCall('ledger', 'onBooked').operation]];
-    const args = [name, machine, events, await getConsumeVersion(admin)];
+    const args = [name, machine, events, getConsumeVersion(cluster)];
     const direct = client.subscribe({ machine: SUBSCRIPTIONS_NAME, operation: CONSUME_NAMED.id, name, args });
     return [await getCode(direct.ready), await getCode(bookings.create()), await getCode(bookings.delete())];
   };
@@ -118,7 +118,7 @@ it(
         'bookings',
         'ledger',
         events,
-        await getConsumeVersion(admin),
+        getConsumeVersion(cluster),
       );
       const { index } = await user.propose({
         kind: 'subscribe',
