@@ -329,6 +329,21 @@ describe('a node with placed groups', () => {
     await cluster.during(splitting);
   });
 
+  // Seed 978000034: the parent had no index offset yet, so `context.index` went back for the keys that moved.
+  it('starts the log of a child above the indexes of a parent that has just been founded', async () => {
+    cluster = new VirtualCluster();
+    cluster.clock.advance(Date.UTC(2027, 0));
+    await start('abc', { groups: { orders: () => ({ machines: { sold: entities(Counter) } }) } });
+    const node = cluster.assembled('a');
+    while (!node.groups.has('orders')) await cluster.pass(1);
+    await cluster.during(node.splitGroup('orders'));
+
+    const parent = cluster.node('a', 'orders');
+    const offset = parent.groupStatus.replica.indexOffset.value;
+    expect(offset).toBeGreaterThan(0);
+    expect(cluster.node('a', 'orders--2').lastIndex).toBeGreaterThan(parent.lastIndex + offset);
+  });
+
   it('stays ready while a group hands over its leadership', async () => {
     await createCluster('abc');
     const { leader, nodes } = (await settle()).groups[0]!;

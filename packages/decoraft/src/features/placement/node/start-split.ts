@@ -1,4 +1,4 @@
-import { DecoraftError, NO_BYTES } from '../../../toolkit/base/index.js';
+import { DecoraftError, NO_BYTES, sleep } from '../../../toolkit/base/index.js';
 import { fetchGroupInfo } from '../../../toolkit/host/index.js';
 import {
   DEFAULT_GROUP,
@@ -14,6 +14,7 @@ import type { ClusterView } from './cluster-view.js';
 
 const TIMEOUT_MS = 10_000;
 const MEMBER_TIMEOUT_MS = 1_000;
+const POLL_MS = 50;
 
 /** The machines of `main` and of each placed group that is not a child. */
 type Roots = readonly { readonly group: string; readonly machines: ReadonlyMap<string, StateMachine> }[];
@@ -21,8 +22,7 @@ type Roots = readonly { readonly group: string; readonly machines: ReadonlyMap<s
 /** Adds the children of a split to the table, and returns their names. See `DecoraftNode.splitGroup`. */
 export async function startSplit(view: ClusterView, name: string, roots: Roots): Promise<string[]> {
   const parent = chooseParent([...view.table.groups.values()], findGroup(view, name, roots));
-  const response = await view.callLeader(parent, GROUP_METHOD.info, NO_BYTES, TIMEOUT_MS);
-  const info = decodeValue(response) as GroupInfo;
+  const info = await queryLeader(view, parent);
   // Only the nodes with the new build know of an upgrade.
   const infos = [info, ...(await queryMembers(view, parent, info))];
   // A new group starts with the versions of its members, which may be newer than those of its parent.
@@ -35,6 +35,20 @@ export async function startSplit(view: ClusterView, name: string, roots: Roots):
   // The child has no offset, so its log must begin above the indexes that its entities have seen.
   const shownIndex = info.lastIndex + (info.indexOffset ?? 0);
   return (await view.connectToTable(TIMEOUT_MS)).split(parent, shownIndex);
+}
+
+/** Returns the view of the leader. Waits for a new group, which gets its index offset with its machines. */
+async function queryLeader(view: ClusterView, group: string): Promise<GroupInfo> {
+  const { clock } = view.main.groupStatus.ports;
+  const deadlineMs = clock.monotonicMs() + TIMEOUT_MS;
+  while (clock.monotonicMs() < deadlineMs) {
+    const response = await view.callLeader(group, GROUP_METHOD.info, NO_BYTES, TIMEOUT_MS);
+    const info = decodeValue(response) as GroupInfo;
+    if (!info.isNew) return info;
+    await sleep(clock, POLL_MS, view.closed);
+  }
+  const message = `cannot split ${group}: it has not started its machines yet; start all its members, and retry`;
+  throw new DecoraftError('Unavailable', message);
 }
 
 /** Returns the views of the other members that respond. */

@@ -444,7 +444,7 @@ function describePending(
 }
 
 /** Whether the group has activated nothing yet, as far as this server knows. */
-function isNewGroup({ replica }: RaftNode): boolean {
+export function isNewGroup({ replica }: RaftNode): boolean {
   return replica.machines.activations.semanticsVersion === undefined;
 }
 

@@ -12,7 +12,7 @@ import { listMembers } from '../common/members.js';
 import type { Duties } from '../duties/duty.js';
 import { DiskStatus } from '../duties/disk-status.js';
 import { InitialLimitsProposer } from '../duties/initial-limits.js';
-import { MachineUpgradeCoordinator, type PendingUpgrade } from '../duties/machine-versions.js';
+import { isNewGroup, MachineUpgradeCoordinator, type PendingUpgrade } from '../duties/machine-versions.js';
 import { completeMemberChanges, locateMembers } from '../duties/member-upkeep.js';
 import { handleMemberStatus, isNotified, RemovalCheck } from '../duties/removal.js';
 import { Rollbacks } from '../duties/rollbacks.js';
@@ -264,6 +264,7 @@ export class GroupService implements Service {
       hasPendingUpgrades: this.upgrades.isWaiting(node),
       splitObstacle: node.replica.upgrades.findSplitObstacle(),
       indexOffset: node.replica.indexOffset.value,
+      ...(isNewGroup(node) && { isNew: true }),
       waiting: this.#host.ports.waits.list(),
       ...this.#duties.describe(node),
     };
