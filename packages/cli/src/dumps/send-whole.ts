@@ -33,7 +33,7 @@ export async function sendWhole(
     }
     return counts;
   };
-  if (isTrial && !Array.isArray(whole)) {
+  if (isTrial && 'fields' in whole) {
     // A collection is usually empty, and then needs no comparison with the dumped data.
     const counts = await send(encodeState({ ...whole, fields: {} }, name), false);
     if (counts.created) return counts;
