@@ -292,12 +292,15 @@ describe('a collection', () => {
     const map = new ReplicatedMapClient<string>(old.client, 'map');
     const values = Array.from({ length: 20 }, (_, at) => String(at).padEnd(50_000, 'é'));
     for (const [at, value] of values.entries()) await map.set(`key ${at}`, value, { ttlMs: HOUR_MS });
-    await map.set('present', 'yes', { ephemeral: true });
-    await new Lock(old.client, 'locks', 'printer').acquire();
-    const queue = new Queue<string>(old.client, 'queues', 'mail');
+    // The first session has the same ID as that of the import, whose end would release its lock anyway.
+    const holder = await connect([old.node.address], { secret });
+    await new ReplicatedMapClient<string>(holder, 'map').set('present', 'yes', { ephemeral: true });
+    await new Lock(holder, 'locks', 'printer').acquire();
+    const queue = new Queue<string>(holder, 'queues', 'mail');
     await queue.enqueue('in flight');
     await queue.receive({ visibilityMs: HOUR_MS });
     await decoraft('dump --to moved');
+    await holder.close();
 
     const { client } = await start();
     await decoraft('import moved');
