@@ -74,8 +74,9 @@ export interface DecoraftNode {
    * @returns The names of the new groups, when they serve their keys. Waits without a limit.
    * @throws DecoraftError `NotFound`; `InvalidArgument` if the group has no entities, has 64 parts, or is in
    *   another split or an upgrade; `Cancelled` if this node closes; `Unavailable` or `Indeterminate` if `main` has no
-   *   leader for 25 s; `SchemaMismatch` while a node runs without `groups` or `placement`. After `Cancelled` or
-   *   `Indeterminate`, {@link getPlacement} shows whether the split continues.
+   *   leader for 25 s; `Unavailable` if a new group does not start its machines within 10 s; `SchemaMismatch` while a
+   *   node runs without `groups` or `placement`. After `Cancelled` or `Indeterminate`, {@link getPlacement} shows
+   *   whether the split continues.
    */
   splitGroup(name: string): Promise<readonly string[]>;
   /**

@@ -10,11 +10,11 @@ import {
   MAX_NAMED_SUBSCRIPTIONS,
   type NamedSelection,
   type OperationId,
-  operationId,
   parsePosition,
   type StoredEvent,
   type WhenFull,
 } from '../../toolkit/protocol/index.js';
+import { findDumpedOperation } from '../../toolkit/state-machine/features/operator/imported-data.js';
 import { findActivated } from '../../toolkit/state-machine/features/operator/intervention.js';
 import {
   type ActivatedOperations,
@@ -130,10 +130,11 @@ function toTopic(core: ReplicaCore, row: DumpedSubscription): NamedTopic {
   return topic;
 }
 
-/** A renamed event keeps the ID of its first name. */
-function findEvent({ name: machine, operations }: ActivatedOperations, name: string): OperationId {
-  const event =
-    [...operations.values()].find((each) => each.name === name) ?? operations.get(operationId(name));
+function findEvent(table: ActivatedOperations, name: string): OperationId {
+  const event = findDumpedOperation(table, name);
   if (event?.kind === 'sub') return event.id as OperationId;
-  throw new DecoraftError('InvalidArgument', `${machine} has no @sub ${name}; deploy it, or remove the row`);
+  throw new DecoraftError(
+    'InvalidArgument',
+    `${table.name} has no @sub ${name}; deploy it, or remove the row`,
+  );
 }

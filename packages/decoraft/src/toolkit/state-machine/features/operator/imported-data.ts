@@ -20,6 +20,7 @@ import {
   type ImportedPart,
   type ImportedTimer,
   type OperationId,
+  type Operation,
   operationId,
   parseSchema,
   parseStateTypes,
@@ -133,18 +134,24 @@ function readTimerCall(
   return readImportedCall(table, key, timer);
 }
 
+/** Finds a command or an event by its name in a dump. A renamed one keeps the ID of its first name. */
+export function findDumpedOperation(
+  { operations }: ActivatedOperations,
+  name: string,
+): Operation | undefined {
+  return [...operations.values()].find((each) => each.name === name) ?? operations.get(operationId(name));
+}
+
 /** Throws like {@link checkImportedData}. */
 export function readImportedCall(
-  { name, operations, types }: ActivatedOperations,
+  table: ActivatedOperations,
   key: string | undefined,
   { args: own, command }: ImportedCall,
 ): CheckedCall {
-  // A renamed command keeps the ID of its first name.
-  const operation =
-    [...operations.values()].find((each) => each.name === command) ?? operations.get(operationId(command));
+  const operation = findDumpedOperation(table, command);
   if (operation?.kind !== 'cmd') refuseName('command', command);
   const args = key === undefined ? own : [key, ...own];
-  checkArguments(operation, types, args, `${name}.${command}`);
+  checkArguments(operation, table.types, args, `${table.name}.${command}`);
   return { operation: operation.id as OperationId, args };
 }
 

@@ -115,7 +115,7 @@ export interface GroupTable<Row = never> {
   adopt(rows: readonly Row[]): readonly ImportStatus[];
 }
 
-/** Has a handler for each kind in the union `Entry`. */
+/** Maps each kind in the union `Entry` to the function that applies it. */
 export type EntryHandlers<Entry extends Proposal> = {
   readonly [Kind in Entry['kind']]: (proposal: Entry & { readonly kind: Kind }) => EntryResult;
 };
