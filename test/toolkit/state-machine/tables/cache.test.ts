@@ -94,7 +94,7 @@ describe('the rows that commands write', () => {
   /** Returns a function that counts the reads of the engine during a query. */
   function fill(cache: CacheBudget, count: number) {
     const log = new TableLog(() => new Words(), { cache });
-    const engine = [vi.spyOn(RowStore.prototype, 'read'), vi.spyOn(RowStore.prototype, 'list')];
+    const engine = [vi.spyOn(RowStore.prototype, 'read'), vi.spyOn(RowStore.prototype, 'scan')];
     onTestFinished(() => engine.forEach((spy) => spy.mockRestore()));
     // In a mixed order, so that each insertion looks for an old row.
     for (let first = 0; first < count; first += 100)

@@ -68,8 +68,8 @@ export class Hasher128 {
   #h3 = 0;
   #h4 = 0;
   #length = 0;
-  /** The four words of an incomplete block, padded with zeros. */
-  readonly #tail = new Int32Array(4);
+  /** The four words of an incomplete block, padded with zeros. A fifth takes the bytes that exceed the block. */
+  readonly #tail = new Int32Array(5);
 
   constructor(seed = 0) {
     this.reset(seed);
@@ -79,13 +79,16 @@ export class Hasher128 {
   reset(seed: number): this {
     this.#h1 = this.#h2 = this.#h3 = this.#h4 = seed;
     this.#length = 0;
-    this.#clearTail();
+    this.#resetTail(0);
     return this;
   }
 
   /** Adds one byte for each character. */
   updateLatin1(text: string): this {
-    for (let at = 0, { length } = text; at < length; at++) this.#addByte(getCharCode(text, at) & 0xff);
+    const { length } = text;
+    let at = 0;
+    for (; at + 4 <= length; at += 4) this.#add(readTextWord(text, at), 4);
+    for (; at < length; at++) this.#add(getCharCode(text, at) & 0xff, 1);
     return this;
   }
 
@@ -93,7 +96,7 @@ export class Hasher128 {
   update(bytes: Uint8Array): this {
     const { length } = bytes;
     let at = 0;
-    while (at < length && this.#length % BLOCK_BYTES !== 0) this.#addByte(bytes[at++]!);
+    while (at < length && this.#length % BLOCK_BYTES !== 0) this.#add(bytes[at++]!, 1);
     const start = at;
     for (; at + BLOCK_BYTES <= length; at += BLOCK_BYTES)
       this.#addBlock(
@@ -103,7 +106,8 @@ export class Hasher128 {
         readWord(bytes, at + 12),
       );
     this.#length += at - start;
-    while (at < length) this.#addByte(bytes[at++]!);
+    for (; at + 4 <= length; at += 4) this.#add(readWord(bytes, at), 4);
+    for (; at < length; at++) this.#add(bytes[at]!, 1);
     return this;
   }
 
@@ -123,17 +127,23 @@ export class Hasher128 {
     return spread(h1, h2, h3, h4);
   }
 
-  #addByte(byte: number): void {
+  /** Adds the lowest `count` bytes of a word, whose other bytes must be zero. */
+  #add(word: number, count: number): void {
     const tail = this.#tail;
-    const at = this.#length++ % BLOCK_BYTES;
-    tail[at >> 2]! |= byte << (8 * (at & 3));
-    if (at < BLOCK_BYTES - 1) return;
+    const at = this.#length & (BLOCK_BYTES - 1);
+    const shift = 8 * (at & 3);
+    this.#length += count;
+    tail[at >> 2]! |= word << shift;
+    if (shift > 0) tail[(at >> 2) + 1] = word >>> (32 - shift);
+    if (at + count < BLOCK_BYTES) return;
     this.#addBlock(tail[0]!, tail[1]!, tail[2]!, tail[3]!);
-    this.#clearTail();
+    this.#resetTail(tail[4]!);
   }
 
-  #clearTail(): void {
-    for (let at = 0; at < 4; at++) this.#tail[at] = 0;
+  #resetTail(firstWord: number): void {
+    const tail = this.#tail;
+    tail[0] = firstWord;
+    for (let at = 1; at < 5; at++) tail[at] = 0;
   }
 
   #addBlock(k1: number, k2: number, k3: number, k4: number): void {
@@ -146,6 +156,11 @@ export class Hasher128 {
 
 function readWord(bytes: Uint8Array, at: number): number {
   return bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24);
+}
+
+function readTextWord(text: string, at: number): number {
+  const low = (getCharCode(text, at) & 0xff) | ((getCharCode(text, at + 1) & 0xff) << 8);
+  return low | ((getCharCode(text, at + 2) & 0xff) << 16) | (getCharCode(text, at + 3) << 24);
 }
 
 /** Makes every bit of each word affect all others. */

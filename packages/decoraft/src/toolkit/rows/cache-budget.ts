@@ -142,7 +142,7 @@ export class CacheBudget {
       }
       queue!.remove(item);
       (uses >= USES_OF_FREQUENT_ITEM ? this.#frequent : queue!).push(item);
-      // The disk has failed, so further evictions would probably fail too.
+      // The item must stay, and the loop could reach it again and again.
       if (uses === 0) return;
     }
   }

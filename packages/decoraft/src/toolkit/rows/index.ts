@@ -7,10 +7,11 @@
  *
  * Does no I/O: `storage/rows/` implements the port `RowDatabase`. Read in this order:
  *
- * - `group-rows.ts`: the rows as a machine uses them. `keys.ts`: their keys.
+ * - `group-rows.ts`, `machine-rows.ts`: the rows as a machine uses them. `keys.ts`: their keys.
  * - `ordered-keys.ts`: the keys and ranges of users. `intervals.ts`: the ranges that live queries have read.
  * - `row-store.ts`, `layer.ts`: the write buffer, with one layer for each open view.
- * - `row-cache.ts`, `cached-reads.ts`: hot rows in the heap. `cache-budget.ts`: their memory, which entities share.
+ * - `row-cache.ts`: hot rows in the heap. `row-source.ts`: objects that stand for a row, such as entities. Both change
+ *   in place, and only reach the buffer at their eviction or for a view. `cache-budget.ts`: the memory of both.
  * - `totals.ts`: the running hash, which lets replicas compare rows without reading them.
  * - `row-view.ts`: the rows of one moment, as a checkpoint or as a stream.
  * - `frames.ts`, `row-import.ts`: that stream, which needs no engine. Backups contain it.
@@ -19,7 +20,7 @@
 export { CacheBudget, CacheItem } from './cache-budget.js';
 export { type CompactBytes, compactBytes, expandBytes } from './compact-bytes.js';
 export { FrameReader, readTotals, readVerified, writeFrames } from './frames.js';
-export { GroupRows, type MachineRows } from './group-rows.js';
+export { GroupRows } from './group-rows.js';
 export { Intervals } from './intervals.js';
 export {
   ALL_ROWS,
@@ -30,7 +31,7 @@ export {
   getRangeThrough,
   toPrefixRange,
 } from './keys.js';
-export type { DeferredRow, RowSource } from './layer.js';
+export type { MachineRows } from './machine-rows.js';
 export { createSortedMap, MemoryDatabase, scanMap, type SortedMap } from './memory-database.js';
 export {
   decodeKey,
@@ -48,5 +49,6 @@ export {
 } from './ordered-keys.js';
 export type { MachineRow, RowDecoder } from './row-cache.js';
 export type { RowImport } from './row-import.js';
+export { RowSource } from './row-source.js';
 export type { RowView } from './row-view.js';
 export { RowTotals } from './totals.js';

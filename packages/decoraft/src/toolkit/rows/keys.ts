@@ -25,6 +25,11 @@ export function decodeUint32(key: RowKey): number {
   );
 }
 
+/** With `slice` alone, V8 would return a view of the full key, which is several times as slow to compare. */
+export function removeMachinePrefix(fullKey: RowKey): RowKey {
+  return [fullKey[MACHINE_PREFIX_BYTES], fullKey.slice(MACHINE_PREFIX_BYTES + 1)].join('');
+}
+
 /** Returns the UTF-8 of a well-formed text, which sorts by code points. */
 export function encodeText(text: string): RowKey {
   return NOT_ASCII.test(text) ? bytesToKey(encoder.encode(text)) : text;

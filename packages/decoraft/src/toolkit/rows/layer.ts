@@ -1,6 +1,5 @@
 import type { Row, RowChange, RowDatabase, RowKey, RowRange } from '../base/index.js';
 import { compareRowKeys, createSortedMap, scanMap, type SortedMap } from './memory-database.js';
-import type { CompactBytes } from './compact-bytes.js';
 import type { RowDigest, RowTotals } from './totals.js';
 
 /** The memory of a change, without its key and value. */
@@ -8,21 +7,17 @@ const CHANGE_BYTES = 256;
 /** Writing or encoding this much takes a few milliseconds. */
 export const BATCH_BYTES = 2 ** 17;
 
-/** The source of a row that is {@link DeferredRow deferred}. It keeps the old version, so that no write reads that. */
-export interface RowSource {
-  /** The value of the row, or its share in the totals; `undefined` if it does not exist. The store updates it. */
-  stored: CompactBytes | RowDigest | undefined;
-  encodeRow(): Uint8Array;
-}
-
-/** A row whose value is only encoded when it is read, or when a view needs it. */
-export interface DeferredRow {
-  /** Must be called before the source of the value changes. Saves the row if an open view includes it. */
-  prepareChange(): void;
-  /** Whether an open view includes the row. */
-  isInView(): boolean;
-  /** Encodes and writes the value, which ends the deferral. Returns its weight in the write buffer. */
-  save(): number;
+/**
+ * An item of the cache that has changed in place: a row, or a `RowSource`. The buffer and the database have its key, but
+ * an older value. It is written back when it leaves the cache, and when a view needs it.
+ */
+export interface DirtyItem {
+  /** The layer in which the item has changed; `undefined` while the item is clean. */
+  dirtyIn: Layer | undefined;
+  /** The position of the item in `Layer.dirty`. */
+  dirtyAt: number;
+  /** Passes the value to {@link Layer.clean}, and returns the result; 0 if the item is clean. */
+  writeBack(): number;
 }
 
 export const weigh = (key: RowKey, value: Uint8Array | null | undefined): number =>
@@ -30,21 +25,29 @@ export const weigh = (key: RowKey, value: Uint8Array | null | undefined): number
 
 /** The changes between two views that the database does not have yet. */
 export class Layer {
-  /** Covers all rows after these changes, without the deferred rows of this layer and earlier ones. */
+  /** Covers all rows after these changes. */
   readonly totals: RowTotals;
-  readonly deferred = new Map<RowKey, DeferredRow>();
+  /** In no order. Has no clean item, which could keep an evicted entity in memory. */
+  readonly dirty: DirtyItem[] = [];
+  /** The most that writing back the dirty items can add to the totals. */
+  uncountedBytes = 0;
+  /** The layer with the later changes. Set while this one belongs to a view. */
+  next: Layer | undefined;
   /** Whether a view needs the database without the changes of later layers. */
   isHeld = false;
-  /** While that view saves its deferred rows, the part of them that is left. Otherwise 0. */
+  /** While that view writes back its dirty items, the part of them that is left. Otherwise 0. */
   unsavedShare = 0;
   bytes = 0;
   /** A deleted row is `null`. */
   #changes = new Map<RowKey, Uint8Array | null>();
   /** The same changes in order. Only a scan needs them, and most leave the layer before the next one. */
   #sorted: SortedMap<Uint8Array | null> | undefined;
+  readonly #flush: () => void;
 
-  constructor(totals: RowTotals) {
+  /** @param flush Writes a batch of the oldest layer to the database. Must not throw. */
+  constructor(totals: RowTotals, flush: () => void) {
     this.totals = totals;
+    this.#flush = flush;
   }
 
   get(key: RowKey): Uint8Array | null | undefined {
@@ -58,10 +61,40 @@ export class Layer {
     this.bytes += weigh(key, value) - (before === undefined ? 0 : weigh(key, before));
   }
 
+  /** Replaces the share of a row in the totals of this layer and all later ones. */
+  recount(before: RowDigest | undefined, after: RowDigest | undefined): void {
+    if (after) this.totals.add(after, 1);
+    if (before) this.totals.add(before, -1);
+    this.next?.recount(before, after);
+  }
+
+  /** The item must not be dirty in another layer. */
+  markDirty(item: DirtyItem, addedBytes = 0): void {
+    this.uncountedBytes += addedBytes;
+    if (item.dirtyIn === this) return;
+    item.dirtyIn = this;
+    item.dirtyAt = this.dirty.push(item) - 1;
+  }
+
+  /** Stores the value of a dirty item. Returns its weight in the buffer. Never throws: any group may cause an eviction. */
+  clean(item: DirtyItem, key: RowKey, value: Uint8Array): number {
+    const last = this.dirty.pop()!;
+    if (last !== item) {
+      last.dirtyAt = item.dirtyAt;
+      this.dirty[item.dirtyAt] = last;
+    }
+    if (this.dirty.length === 0) this.uncountedBytes = 0;
+    item.dirtyIn = undefined;
+    this.set(key, value);
+    if (this.bytes >= BATCH_BYTES) this.#flush();
+    return weigh(key, value);
+  }
+
   /** Takes over the contents of the layer before this one. */
   absorb(earlier: Layer): void {
     for (const [key, value] of earlier.#changes.entries()) if (!this.#changes.has(key)) this.set(key, value);
-    for (const [key, row] of earlier.deferred) this.deferred.set(key, row);
+    for (const item of earlier.dirty) this.markDirty(item);
+    this.uncountedBytes += earlier.uncountedBytes;
   }
 
   /** Yields the rows of a range after these changes. @param earlier The same range before them. */

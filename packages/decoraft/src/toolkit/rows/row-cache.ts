@@ -8,29 +8,30 @@
  * from b through f: c = 1, f = 2        only x: x = 7
  * ```
  *
- * A read of `d` now needs no disk. A write of `d` joins the first page, and a write of `m` is not cached. Every write
- * also goes to the write buffer, so any page can be dropped at any time.
+ * A read of `d` now needs no disk. A write of `d` joins the first page, and a write of `m` is not cached. Both change the
+ * set of keys, so they also go to the write buffer. A new value for `x` does not: it makes the cached row *dirty*, until
+ * its page is dropped or a view needs it.
  *
  * A growing table gets a page while it is still small, so its later rows are cached from their first write. Such *spare*
  * pages only grow while half of the budget is free, so a large import displaces nothing.
  *
- * The pages of scans are in a tree. The pages of single keys are in a hash table, which is several times as fast, and
- * which scans ignore. So a row may be in two pages.
+ * The pages of scans are in a tree. The rows that calls have read by their keys are also in a hash table, which is
+ * several times as fast. A page for a single key is only found through its row. No key has two cached rows.
  */
 import type { RowKey, RowRange } from '../base/index.js';
 import { type CacheBudget, CacheItem } from './cache-budget.js';
 import { type CompactBytes, compactBytes, expandBytes } from './compact-bytes.js';
 import { MACHINE_PREFIX_BYTES } from './keys.js';
-import { weigh } from './layer.js';
+import { type DirtyItem, type Layer, weigh } from './layer.js';
 import { createSortedMap } from './memory-database.js';
 
 /** The memory of a row and of a page, without keys and values. */
-const ROW_BYTES = 128;
+const ROW_BYTES = 160;
 const PAGE_BYTES = 320;
 /** A larger page is divided, so that a hot row keeps few others in memory. */
 const MAX_PAGE_BYTES = 32 * 2 ** 10;
 /** A Map cannot grow beyond twice this size. */
-const MAX_SINGLES = 2 ** 23;
+const MAX_HASHED_ROWS = 2 ** 23;
 
 /** Builds the form in which one kind of row is fastest to use. */
 export interface RowDecoder<Decoded extends object> {
@@ -40,7 +41,7 @@ export interface RowDecoder<Decoded extends object> {
   weigh(decoded: Decoded): number;
 }
 
-/** One version of a row. It never changes. */
+/** A row as a call has read it. Valid until the next write of its key. */
 export interface MachineRow {
   readonly key: RowKey;
   readonly value: Uint8Array;
@@ -51,26 +52,24 @@ export interface MachineRow {
   findDecoded?<Decoded extends object>(decoder: RowDecoder<Decoded>): Decoded | undefined;
 }
 
-export class CachedRow implements MachineRow {
-  /** Includes the prefix of the machine. */
-  readonly fullKey: RowKey;
+export class CachedRow implements MachineRow, DirtyItem {
+  readonly key: RowKey;
   /** Its share of the limit of a scan. Kept here, so that a scan of cached rows reads neither keys nor values. */
-  readonly weight: number;
+  weight: number;
+  #decoded: object | 'unused' | 'used-once' = 'unused';
+  #value: CompactBytes;
   /** The estimated memory. */
   bytes: number;
-  #value: CompactBytes;
-  #page: Page | undefined;
-  #decoded: object | 'unused' | 'used-once' = 'unused';
+  /** `undefined` outside of the cache. */
+  page: Page | undefined;
+  dirtyIn: Layer | undefined;
+  dirtyAt = 0;
 
-  constructor(fullKey: RowKey, value: Uint8Array) {
-    this.fullKey = fullKey;
-    this.bytes = ROW_BYTES + fullKey.length + value.length;
-    this.weight = weigh(fullKey, value);
+  constructor(key: RowKey, value: Uint8Array) {
+    this.key = key;
+    this.bytes = ROW_BYTES + key.length + value.length;
+    this.weight = MACHINE_PREFIX_BYTES + weigh(key, value);
     this.#value = value;
-  }
-
-  get key(): RowKey {
-    return this.fullKey.slice(MACHINE_PREFIX_BYTES);
   }
 
   get value(): Uint8Array {
@@ -79,7 +78,7 @@ export class CachedRow implements MachineRow {
 
   findDecoded<Decoded extends object>(decoder: RowDecoder<Decoded>): Decoded | undefined {
     if (typeof this.#decoded === 'object') return this.#decoded as Decoded;
-    const page = this.#page;
+    const { page } = this;
     if (this.#decoded === 'unused' || !page?.budget.hasRoom(this.bytes)) {
       this.#decoded = 'used-once';
       return undefined;
@@ -93,8 +92,26 @@ export class CachedRow implements MachineRow {
   }
 
   moveTo(page: Page): void {
-    if (!this.#page) this.#value = compactBytes(this.value);
-    this.#page = page;
+    if (!this.page) this.#value = compactBytes(this.value);
+    this.page = page;
+  }
+
+  /** Gives a row of the cache another value, and makes it dirty. */
+  overwrite(value: Uint8Array, top: Layer): void {
+    // An open view needs the old value.
+    if (this.dirtyIn !== top) this.writeBack();
+    const page = this.page!;
+    const bytes = ROW_BYTES + this.key.length + value.length;
+    if (bytes !== this.bytes) page.budget.resize(page, page.bytes + bytes - this.bytes);
+    this.bytes = bytes;
+    this.weight = MACHINE_PREFIX_BYTES + weigh(this.key, value);
+    this.#value = compactBytes(value);
+    this.#decoded = 'unused';
+    top.markDirty(this);
+  }
+
+  writeBack(): number {
+    return this.dirtyIn?.clean(this, this.page!.cache.toFullKey(this.key), this.value) ?? 0;
   }
 }
 
@@ -106,11 +123,13 @@ export class Page extends CacheItem {
   readonly rows: CachedRow[];
   /** Whether no read has used the page, or the one from which it was divided. */
   isSpare = false;
-  readonly #cache: RowCache;
+  /** Whether the page is for one key, and so not in the tree. */
+  isSingle = false;
+  readonly cache: RowCache;
 
   constructor(cache: RowCache, { from, to }: RowRange, rows: CachedRow[]) {
     super();
-    this.#cache = cache;
+    this.cache = cache;
     this.from = from;
     this.to = to;
     this.rows = rows;
@@ -119,7 +138,7 @@ export class Page extends CacheItem {
   }
 
   get budget(): CacheBudget {
-    return this.#cache.budget;
+    return this.cache.budget;
   }
 
   noteRead(): void {
@@ -129,7 +148,7 @@ export class Page extends CacheItem {
 
   get(key: RowKey): CachedRow | undefined {
     const row = this.rows[countBefore(this.rows, key)];
-    return row?.fullKey === key ? row : undefined;
+    return row?.key === key ? row : undefined;
   }
 
   /** Returns the first of its rows within a range, in the direction of that range. */
@@ -140,11 +159,12 @@ export class Page extends CacheItem {
     return this.rows.slice(start, Math.min(end, start + limit));
   }
 
+  /** Inserts, replaces or deletes a row, which must be clean. */
   set(key: RowKey, value: Uint8Array | undefined): void {
     const { rows } = this;
     const at = countBefore(rows, key);
-    const old = rows[at]?.fullKey === key ? rows[at] : undefined;
-    const row = value && new CachedRow(old?.fullKey ?? key, value);
+    const old = rows[at]?.key === key ? rows[at] : undefined;
+    const row = value && new CachedRow(old?.key ?? key, value);
     row?.moveTo(this);
     if (row && old) rows[at] = row;
     else if (row) rows.splice(at, 0, row);
@@ -153,24 +173,45 @@ export class Page extends CacheItem {
   }
 
   evict(): boolean {
-    this.#cache.drop(this);
+    this.cache.drop(this);
     return true;
   }
 }
 
+/** The cached rows of one machine. */
 export class RowCache {
   readonly budget: CacheBudget;
+  readonly #prefix: RowKey;
   /** The pages of scans, by their `from`. They do not overlap. */
   readonly #pages = createSortedMap<Page>();
-  readonly #singles = new Map<RowKey, Page>();
+  /** The rows that were read by their keys. Only these become dirty. */
+  readonly #hashed = new Map<RowKey, CachedRow>();
 
-  constructor(budget: CacheBudget) {
+  constructor(budget: CacheBudget, prefix: RowKey) {
     this.budget = budget;
+    this.#prefix = prefix;
   }
 
-  /** Returns the page whose range has a key. */
-  find(key: RowKey): Page | undefined {
-    return this.#singles.get(key) ?? this.#findScanned(key);
+  /** With `+`, V8 would build a tree of the parts, which is slower to hash and to compare. */
+  toFullKey(key: RowKey): RowKey {
+    return [this.#prefix, key].join('');
+  }
+
+  /** Returns `undefined` if a page shows that the key has no row. */
+  find(key: RowKey): CachedRow | undefined | 'unknown' {
+    const known = this.#hashed.get(key);
+    const page = known ? known.page : this.#findScanned(key);
+    if (!page) return 'unknown';
+    const row = known ?? page.get(key);
+    // Each insertion first looks for the old row.
+    if (row || !page.isSpare) page.noteRead();
+    if (row && !known && this.#hashed.size < MAX_HASHED_ROWS) this.#hashed.set(row.key, row);
+    return row;
+  }
+
+  findDirty(key: RowKey): CachedRow | undefined {
+    const row = this.#hashed.get(key);
+    return row?.dirtyIn && row;
   }
 
   #findScanned(key: RowKey): Page | undefined {
@@ -198,47 +239,67 @@ export class RowCache {
 
   /** Like {@link offer}, for the read of one key. */
   offerSingle(row: CachedRow): void {
-    const key = row.fullKey;
+    const { key } = row;
     const range = { from: key, to: `${key}\0` };
     const rows = [row];
     this.budget.addLater(weighPage(range, rows), () => {
-      if (this.#singles.has(key) || this.#singles.size >= MAX_SINGLES) return;
+      if (this.#hashed.has(key) || this.#hashed.size >= MAX_HASHED_ROWS || this.#findScanned(key)) return;
       const page = new Page(this, range, rows);
-      this.#singles.set(key, page);
+      page.isSingle = true;
+      this.#hashed.set(key, row);
       this.budget.add(page);
     });
   }
 
-  /** Must be called for each write. @param value `undefined` for a deletion. */
+  /** Changes a row in place, if a call has read it by its key. Otherwise returns false, and {@link update} must follow. */
+  overwrite(key: RowKey, value: Uint8Array, top: Layer): boolean {
+    this.budget.finishAdditions();
+    const row = this.#hashed.get(key);
+    if (!row || !this.budget.hasRoom(value.length)) return false;
+    row.overwrite(value, top);
+    return true;
+  }
+
+  /** Must precede each write that goes to the buffer. @param value `undefined` for a deletion. */
   update(key: RowKey, value: Uint8Array | undefined): void {
     this.budget.finishAdditions();
-    const hasRoom = this.budget.hasRoom(value?.length ?? 0);
-    const single = this.#singles.get(key);
-    if (single && value && hasRoom) single.set(key, value);
-    else if (single) this.drop(single);
-
-    const page = this.#findScanned(key);
+    const old = this.#hashed.get(key);
+    if (old?.page!.isSingle) return this.drop(old.page!);
+    if (old) this.#release(old);
+    const page = old ? old.page : this.#findScanned(key);
     if (!page) return;
+    const hasRoom = this.budget.hasRoom(value?.length ?? 0);
     if (!hasRoom || (page.isSpare && !this.budget.isHalfFree)) return this.drop(page);
     const { length } = page.rows;
     page.set(key, value);
     const isOverfull = page.bytes > MAX_PAGE_BYTES && page.rows.length > length;
     if (!isOverfull && page.rows.length > 0) return;
-    this.drop(page);
+    this.#remove(page);
     this.#addPages(page, page.rows, page.isSpare);
   }
 
   drop(page: Page): void {
-    if (this.#singles.get(page.from) === page) this.#singles.delete(page.from);
-    else this.#pages.delete(page.from);
-    this.budget.delete(page);
+    if (this.#hashed.size > 0) for (const row of page.rows) this.#release(row);
+    this.#remove(page);
   }
 
+  /** No row may be dirty. */
   clear(): void {
     this.budget.finishAdditions();
-    for (const page of [...this.#pages.values(), ...this.#singles.values()]) this.budget.delete(page);
+    for (const page of this.#pages.values()) this.budget.delete(page);
+    for (const { page } of this.#hashed.values()) this.budget.delete(page!);
     this.#pages.clear();
-    this.#singles.clear();
+    this.#hashed.clear();
+  }
+
+  #release(row: CachedRow): void {
+    row.writeBack();
+    this.#hashed.delete(row.key);
+  }
+
+  #remove(page: Page): void {
+    if (!page.isSingle) this.#pages.delete(page.from);
+    this.budget.delete(page);
   }
 
   /** The pages at both ends of the range stay. The pages within it are replaced, so that small pages merge. */
@@ -247,13 +308,15 @@ export class RowCache {
     const to = this.#findScanned(range.to)?.from ?? range.to;
     if (from >= to) return;
     for (const [, page] of this.#pages.getRange(from, to, false)) this.drop(page);
-    this.#addPages({ from, to }, rows.slice(countBefore(rows, from), countBefore(rows, to)), isSpare);
+    const added = rows.slice(countBefore(rows, from), countBefore(rows, to));
+    if (this.#hashed.size > 0) for (const { key } of added) this.#hashed.get(key)?.page!.evict();
+    this.#addPages({ from, to }, added, isSpare);
   }
 
   #addPages({ from, to }: RowRange, rows: CachedRow[], isSpare: boolean): void {
     if (rows.length > 1 && weighRows(rows) > 0.75 * MAX_PAGE_BYTES) {
       const half = rows.length >> 1;
-      const middle = rows[half]!.fullKey;
+      const middle = rows[half]!.key;
       this.#addPages({ from, to: middle }, rows.slice(0, half), isSpare);
       this.#addPages({ from: middle, to }, rows.slice(half), isSpare);
       return;
@@ -295,7 +358,7 @@ function countBefore(rows: readonly CachedRow[], key: RowKey): number {
   let high = rows.length;
   while (low < high) {
     const middle = (low + high) >> 1;
-    if (rows[middle]!.fullKey < key) low = middle + 1;
+    if (rows[middle]!.key < key) low = middle + 1;
     else high = middle;
   }
   return low;

@@ -1,5 +1,4 @@
 import type { RowDatabase } from '../base/index.js';
-import type { CacheBudget } from './cache-budget.js';
 import { FrameReader, readTotals } from './frames.js';
 import { RowStore } from './row-store.js';
 import type { RowTotals } from './totals.js';
@@ -11,10 +10,10 @@ export class RowImport {
   readonly #install: (store: RowStore) => void;
   #isInstalled = false;
 
-  constructor(database: RowDatabase, budget: CacheBudget, install: (store: RowStore) => void) {
+  constructor(database: RowDatabase, install: (store: RowStore) => void) {
     this.#install = install;
     try {
-      this.#store = new RowStore(database, budget, readTotals(database));
+      this.#store = new RowStore(database, readTotals(database));
     } catch (thrown) {
       database.close();
       throw thrown;
@@ -37,7 +36,7 @@ export class RowImport {
    */
   verify(recorded: RowTotals): void {
     this.#reader.end();
-    this.#store.totals.assertRecorded(recorded);
+    this.#store.top.totals.assertRecorded(recorded);
   }
 
   /** Replaces the rows of the group. */

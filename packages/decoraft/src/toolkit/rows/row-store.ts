@@ -2,31 +2,28 @@ import {
   createDeferred,
   DecoraftError,
   type Deferred,
-  NO_BYTES,
   rethrowFault,
   type Row,
   type RowDatabase,
   type RowKey,
   type RowRange,
 } from '../base/index.js';
-import type { CacheBudget } from './cache-budget.js';
-import { expandBytes } from './compact-bytes.js';
-import { BATCH_BYTES, type DeferredRow, Layer, type RowSource, weigh } from './layer.js';
-import { RowCache } from './row-cache.js';
+import { BATCH_BYTES, Layer } from './layer.js';
 import { digestRow, type RowDigest, RowTotals } from './totals.js';
 
 /** Above this size of the write buffer, no further entry should be applied. */
 const MAX_BUFFERED_BYTES = 16 * 2 ** 20;
 
 /**
- * The rows of one state: a database, with a write buffer and a cache in front of it. A view freezes the top layer
+ * The rows of one state: a database, with a write buffer in front of it. A view freezes the top layer
  * of the buffer. Later changes stay in a new layer until the view has its checkpoint, so commands need not wait.
  */
 export class RowStore {
   /** The first error of the database. It is local to this node, and a command may have caught it. */
   failure: DecoraftError | undefined;
   wasUsedAfterClose = false;
-  readonly cache: RowCache;
+  /** The layer that takes the changes. */
+  top: Layer;
   readonly #database: RowDatabase;
   /** The oldest first. Each but the last belongs to an open view. */
   readonly #layers: Layer[];
@@ -34,15 +31,19 @@ export class RowStore {
   #progress: Deferred<void> | undefined;
   #isClosed = false;
 
-  constructor(database: RowDatabase, budget: CacheBudget, totals = new RowTotals()) {
-    this.cache = new RowCache(budget);
+  constructor(database: RowDatabase, totals = new RowTotals()) {
     this.#database = database;
-    this.#layers = [new Layer(totals)];
+    this.top = new Layer(totals, this.#tryFlush);
+    this.#layers = [this.top];
   }
 
-  /** Without the deferred rows. */
-  get totals(): RowTotals {
-    return this.#top.totals;
+  get hasDirtyItems(): boolean {
+    return this.#layers.some(({ dirty }) => dirty.length > 0);
+  }
+
+  /** The sum of `Layer.uncountedBytes`. */
+  get uncountedBytes(): number {
+    return this.#layers.reduce((sum, { uncountedBytes }) => sum + uncountedBytes, 0);
   }
 
   get isOnDisk(): boolean {
@@ -50,7 +51,7 @@ export class RowStore {
   }
 
   /**
-   * A view may need seconds to save its deferred rows. Meanwhile the limit rises with its progress, so that commands
+   * A view may need seconds to write back its dirty items. Meanwhile the limit rises with its progress, so that commands
    * wait briefly many times, instead of once for all the rest. Half of the buffer remains for the time of the flush.
    */
   get isFull(): boolean {
@@ -59,74 +60,46 @@ export class RowStore {
     return this.#layers.reduce((sum, { bytes }) => sum + bytes, 0) > usableShare * MAX_BUFFERED_BYTES;
   }
 
-  get #top(): Layer {
-    return this.#layers.at(-1)!;
+  /** Ignores the dirty items, whose rows have outdated values. */
+  read(key: RowKey): Uint8Array | undefined {
+    for (let at = this.#layers.length - 1; at >= 0; at--) {
+      const value = this.#layers[at]!.get(key);
+      if (value !== undefined) return value ?? undefined;
+    }
+    return this.use((database) => database.get(key));
   }
 
-  get(key: RowKey): Uint8Array | undefined {
-    this.#findDeferring(key)?.deferred.get(key)!.save();
-    return this.read(key);
-  }
-
-  /** Deletes the row if there is no value. */
-  set(key: RowKey, value: Uint8Array | undefined): void {
-    // The totals lack a deferred row already.
-    if (this.#top.deferred.delete(key)) this.#add(this.#top, key, value);
-    else this.replace(key, this.get(key), value);
-  }
-
-  /** Like {@link set}, for a row that is not deferred, and whose current value is `before`. */
-  replace(key: RowKey, before: Uint8Array | undefined, value: Uint8Array | undefined): RowDigest | undefined {
-    if (before) this.totals.add(digestRow(key, before), -1);
-    return (before ?? value) && this.#add(this.#top, key, value);
-  }
-
-  /** The row must not be deferred already. */
-  defer(key: RowKey, source: RowSource): DeferredRow {
-    const { stored } = source;
-    source.stored = undefined;
-    const isValue = typeof stored === 'string' || stored instanceof Uint8Array;
-    if (stored !== undefined) this.totals.add(isValue ? digestRow(key, expandBytes(stored)) : stored, -1);
-    // An empty row lists the key meanwhile.
-    else this.#top.set(key, NO_BYTES);
-    const row: DeferredRow = {
-      isInView: () => this.#layers.length > 1 && !this.#top.deferred.has(key),
-      prepareChange: () => {
-        if (row.isInView()) row.save();
-      },
-      save: () => {
-        const layer = this.#findDeferring(key)!;
-        const value = source.encodeRow();
-        layer.deferred.delete(key);
-        source.stored = this.#add(layer, key, value);
-        return weigh(key, value);
-      },
-    };
-    this.#top.deferred.set(key, row);
-    return row;
+  /** Like {@link read}, for a range. Passes its rows to `take`, until that returns false. */
+  scan(range: RowRange, take: (row: Row) => boolean, last = this.top): void {
+    if (range.from >= range.to) return;
+    this.use((database) => {
+      let rows = database.scan(range);
+      for (const layer of this.getLayers(last)) rows = layer.overlay(rows, range);
+      for (const row of rows) if (!take(row)) break;
+    });
   }
 
   /**
-   * Returns the first rows of a range, until there are `limit` or they have `maxBytes`. Deferred rows have
-   * outdated values.
+   * Sets or deletes a row that has no dirty item, and whose current value is `before`.
+   *
+   * @returns The share of the new value in the totals.
    */
-  list(range: RowRange, limit: number, maxBytes = Infinity, last = this.#top): Row[] {
-    const rows: Row[] = [];
-    if (limit <= 0 || range.from >= range.to) return rows;
-    return this.use((database) => {
-      let all = database.scan(range);
-      let bytes = 0;
-      for (const layer of this.getLayers(last)) all = layer.overlay(all, range);
-      for (const row of all) if (rows.push(row) >= limit || (bytes += weigh(...row)) >= maxBytes) break;
-      return rows;
-    });
+  replace(key: RowKey, before: Uint8Array | undefined, after: Uint8Array | undefined): RowDigest | undefined {
+    const { top } = this;
+    const digest = after && digestRow(key, after);
+    top.recount(before && digestRow(key, before), digest);
+    top.set(key, after ?? null);
+    if (top.bytes >= BATCH_BYTES) this.#flush();
+    return digest;
   }
 
   /** Returns the top layer, held, and begins a new one. */
   freeze(): Layer {
-    const frozen = this.#top;
+    const frozen = this.top;
+    this.top = new Layer(frozen.totals.copy(), this.#tryFlush);
+    this.#layers.push(this.top);
     frozen.isHeld = true;
-    this.#layers.push(new Layer(frozen.totals.copy()));
+    frozen.next = this.top;
     return frozen;
   }
 
@@ -134,7 +107,8 @@ export class RowStore {
   thaw(frozen: Layer): void {
     const at = this.#layers.indexOf(frozen);
     this.#layers.splice(at, 1);
-    this.#layers[at]!.absorb(frozen);
+    if (at > 0) this.#layers[at - 1]!.next = frozen.next;
+    frozen.next!.absorb(frozen);
   }
 
   getLayers(last: Layer): readonly Layer[] {
@@ -150,7 +124,7 @@ export class RowStore {
     } else if (!this.use((database) => oldest.writeSome(database))) await this.#database.backOff();
   }
 
-  /** Must be called when a view has saved deferred rows, or has released its layer. */
+  /** Must be called when a view has written back dirty items, or has released its layer. */
   noteProgress(): void {
     this.#progress?.resolve();
     this.#progress = undefined;
@@ -175,39 +149,24 @@ export class RowStore {
   close(): void {
     if (!this.#isClosed) this.#database.close();
     this.#isClosed = true;
-    this.cache.clear();
-  }
-
-  /** Like {@link get}, for a row that is not deferred. */
-  read(key: RowKey): Uint8Array | undefined {
-    for (let at = this.#layers.length - 1; at >= 0; at--) {
-      const value = this.#layers[at]!.get(key);
-      if (value !== undefined) return value ?? undefined;
-    }
-    return this.use((database) => database.get(key));
-  }
-
-  #findDeferring(key: RowKey): Layer | undefined {
-    return this.#layers.find(({ deferred }) => deferred.has(key));
+    for (const { dirty } of this.#layers) for (const item of dirty.splice(0)) item.dirtyIn = undefined;
   }
 
   /** Returns the layer that is written next, or that keeps the later ones from being written. */
   #findOldest(): Layer {
-    return this.#layers.find(({ bytes, isHeld }) => bytes > 0 || isHeld) ?? this.#top;
+    return this.#layers.find(({ bytes, isHeld }) => bytes > 0 || isHeld) ?? this.top;
   }
 
-  /** Returns the share of the new value in the totals. */
-  #add(layer: Layer, key: RowKey, value: Uint8Array | undefined): RowDigest | undefined {
-    const layers = this.#layers;
-    const digest = value && digestRow(key, value);
-    this.cache.update(key, value);
-    layer.set(key, value ?? null);
-    if (digest)
-      for (let at = layers.indexOf(layer); at < layers.length; at++) layers[at]!.totals.add(digest, 1);
-    if (layer.bytes >= BATCH_BYTES) {
-      const oldest = this.#findOldest();
-      if (oldest.bytes > 0) this.use((database) => oldest.writeSome(database));
-    }
-    return digest;
+  #flush(): void {
+    const oldest = this.#findOldest();
+    if (oldest.bytes > 0) this.use((database) => oldest.writeSome(database));
   }
+
+  readonly #tryFlush = (): void => {
+    try {
+      this.#flush();
+    } catch {
+      // The changes stay in the buffer, and the next use of the database reports the failure.
+    }
+  };
 }

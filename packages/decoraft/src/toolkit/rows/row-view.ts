@@ -1,7 +1,7 @@
-import { DecoraftError, type RowCheckpoint } from '../base/index.js';
+import { DecoraftError, type Row, type RowCheckpoint } from '../base/index.js';
 import { writeFrames } from './frames.js';
 import { ALL_ROWS, TOTALS_KEY } from './keys.js';
-import { BATCH_BYTES, type Layer } from './layer.js';
+import { BATCH_BYTES, type Layer, weigh } from './layer.js';
 import type { RowStore } from './row-store.js';
 import type { RowTotals } from './totals.js';
 
@@ -20,31 +20,38 @@ export class RowView {
     this.#layer = store.freeze();
   }
 
-  /** Complete after {@link saveDeferred}. */
+  /** Complete after {@link writeBack}. */
   get totals(): RowTotals {
     return this.#layer.totals;
   }
 
-  /** Encodes the deferred rows. Yields after every few milliseconds of work. */
-  *saveDeferred(): Iterable<void> {
-    const total = this.#countDeferred();
-    for (let layer = this.#findDeferring(); layer; layer = this.#findDeferring()) {
-      let bytes = 0;
-      for (const row of layer.deferred.values()) if ((bytes += row.save()) >= BATCH_BYTES) break;
-      this.#layer.unsavedShare = this.#countDeferred() / total;
+  /** Writes back the dirty items. Yields after every few milliseconds of work. */
+  *writeBack(): Iterable<void> {
+    const total = this.#countDirty();
+    for (let layer = this.#findDirty(); layer; layer = this.#findDirty()) {
+      const { dirty } = layer;
+      for (let bytes = 0; bytes < BATCH_BYTES && dirty.length > 0;) bytes += dirty.at(-1)!.writeBack();
+      this.#layer.unsavedShare = this.#countDirty() / total;
       this.#store.noteProgress();
       yield;
     }
-    // Commands may have saved the last rows.
+    // Commands may have written back the last items.
     this.#layer.unsavedShare = 0;
     this.#store.noteProgress();
   }
 
-  /** Yields the rows, unless the view is released. Must follow {@link saveDeferred}. */
+  /** Yields the rows, unless the view is released. Must follow {@link writeBack}. */
   *frames(): Iterable<Uint8Array> {
     if (this.totals.bytes === 0) return;
     for (let { from } = ALL_ROWS; this.#layer.isHeld;) {
-      const rows = this.#store.list({ ...ALL_ROWS, from }, Infinity, BATCH_BYTES, this.#layer);
+      const rows: Row[] = [];
+      let bytes = 0;
+      const take = (row: Row): boolean => {
+        rows.push(row);
+        bytes += weigh(...row);
+        return bytes < BATCH_BYTES;
+      };
+      this.#store.scan({ ...ALL_ROWS, from }, take, this.#layer);
       if (rows.length === 0) return;
       from = `${rows.at(-1)![0]}\0`;
       yield* writeFrames(rows);
@@ -64,7 +71,7 @@ export class RowView {
 
   /** Writes all changes up to this view to the database. Throws like {@link checkpoint}. */
   async drain(pause: () => Promise<void>): Promise<void> {
-    for (const _ of this.saveDeferred()) await pause();
+    for (const _ of this.writeBack()) await pause();
     while (this.#store.getLayers(this.#layer).some(({ bytes }) => bytes > 0)) {
       await this.#store.drainSome();
       await pause();
@@ -90,7 +97,7 @@ export class RowView {
     const store = this.#store;
     const layer = this.#layer;
     const { totals } = this;
-    for (const _ of this.saveDeferred()) await pause();
+    for (const _ of this.writeBack()) await pause();
     this.#assertHeld();
     if (totals.bytes === 0) this.release();
     if (totals.bytes === 0 || !store.isOnDisk) return undefined;
@@ -101,12 +108,12 @@ export class RowView {
     return store.use((database) => database.checkpoint!(totals.bytes, release)).finally(release);
   }
 
-  #findDeferring(): Layer | undefined {
-    return this.#store.getLayers(this.#layer).find(({ deferred }) => deferred.size > 0);
+  #findDirty(): Layer | undefined {
+    return this.#store.getLayers(this.#layer).find(({ dirty }) => dirty.length > 0);
   }
 
-  #countDeferred(): number {
-    return this.#store.getLayers(this.#layer).reduce((sum, { deferred }) => sum + deferred.size, 0);
+  #countDirty(): number {
+    return this.#store.getLayers(this.#layer).reduce((sum, { dirty }) => sum + dirty.length, 0);
   }
 
   #assertHeld(): void {

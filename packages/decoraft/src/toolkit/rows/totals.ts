@@ -27,12 +27,17 @@ export interface RowDigest {
 
 const hasher = new Hasher128();
 
-/** Snapshots store the sum of these hashes, so another hash needs a new format of snapshots. */
-export function digestRow(key: RowKey, value: Uint8Array): RowDigest {
+/**
+ * Snapshots store the sum of these hashes, so another hash needs a new format of snapshots.
+ *
+ * @param prefix The prefix of the machine, if `key` lacks it.
+ */
+export function digestRow(key: RowKey, value: Uint8Array, prefix = ''): RowDigest {
+  const keyBytes = prefix.length + key.length;
   return {
-    machine: decodeUint32(key),
-    bytes: ROW_HEAD_BYTES + key.length + value.length,
-    words: hasher.reset(key.length).update(value).updateLatin1(key).digestWords(),
+    machine: decodeUint32(prefix || key),
+    bytes: ROW_HEAD_BYTES + keyBytes + value.length,
+    words: hasher.reset(keyBytes).update(value).updateLatin1(prefix).updateLatin1(key).digestWords(),
   };
 }
 

@@ -1,18 +1,23 @@
-import { expect, it, vi } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { ByteWriter, seededRandom } from '../../../src/toolkit/base/index.js';
 import {
   CacheBudget,
+  CacheItem,
   getRangeAfter,
   GroupRows,
   type MachineRow,
   MemoryDatabase,
 } from '../../../src/toolkit/rows/index.js';
-import { EVERYTHING, toBytes } from './support.js';
+import { EVERYTHING, show as showRows, TextSources, toBytes } from './support.js';
 
 const toKey = (number: number): string => `k${String(number).padStart(5, '0')}`;
 const toText = ({ key, value }: MachineRow): string => `${key}=${Buffer.from(value).toString()}`;
 const TEXTS = { decode: (row: MachineRow) => [toText(row)], weigh: () => 100 };
 const readText = (row: MachineRow): string => row.findDecoded?.(TEXTS)?.[0] ?? toText(row);
+
+class Ballast extends CacheItem {
+  evict = (): boolean => false;
+}
 
 function open(cacheBytes: number) {
   const cache = new CacheBudget(cacheBytes);
@@ -52,6 +57,11 @@ it.each([0, 5_000, 100_000, Infinity])('rows agree with a Map through a cache of
       rows.replace(key, model.has(key) ? toBytes(model.get(key)!) : undefined, toBytes(value));
       model.set(key, value);
     },
+    (key) => {
+      const value = String(pick(1_000));
+      rows.replace(key, rows.find(key)?.value, toBytes(value));
+      model.set(key, value);
+    },
     (key) => [rows.delete(key), model.delete(key)],
     (key) => {
       const row = rows.find(key);
@@ -76,6 +86,7 @@ it.each([0, 5_000, 100_000, Infinity])('rows agree with a Map through a cache of
 
   const fresh = open(0);
   for (const [key, value] of model) fresh.rows.set(key, toBytes(value));
+  expect(showRows(rows.list(EVERYTHING, Infinity))).toEqual([...model.keys()].toSorted().map(show));
   expect(group.openView().totals.encode()).toEqual(fresh.group.openView().totals.encode());
   group.close();
   expect(cache.bytes).toBe(0);
@@ -91,6 +102,73 @@ it('reads each key and range from the database only once', async () => {
 it('replaces a row without reading it, even without a cache', async () => {
   const { countReads, rows } = await openFilled(0, 10);
   expect(countReads(() => rows.replace(toKey(1), new Uint8Array(100), toBytes('new')))).toBe(0);
+});
+
+describe('a cached row that changes', () => {
+  async function openChanged(cacheBytes: number, count: number, rounds: number) {
+    const opened = await openFilled(cacheBytes, count);
+    const { cache, database, rows } = opened;
+    const write = vi.spyOn(database, 'write');
+    for (let round = 1; round <= rounds; round++)
+      for (let at = 0; at < count; at++) {
+        rows.replace(toKey(at), rows.find(toKey(at))!.value, new Uint8Array(100).fill(round));
+        cache.trim();
+      }
+    return { ...opened, countWrites: () => write.mock.calls.flatMap(([changes]) => changes).length };
+  }
+
+  it('reaches the database once per view, however often it has changed', async () => {
+    const { countWrites, group } = await openChanged(Infinity, 1_000, 5);
+    expect(countWrites()).toBe(0);
+    await group.openView().drain(async () => {});
+    expect(countWrites()).toBe(1_000);
+  });
+
+  it('is written back at its eviction, and then takes no memory', async () => {
+    const { countWrites, group, rows } = await openChanged(50_000, 5_000, 1);
+    expect(countWrites()).toBeGreaterThan(4_000);
+    expect(group.store.top.dirty.length).toBeLessThan(100);
+    expect(rows.list(EVERYTHING, Infinity).filter(([, value]) => value[0] === 1)).toHaveLength(5_000);
+  });
+
+  it('keeps its earlier value for an open view', async () => {
+    const { group, rows } = await openChanged(Infinity, 1, 1);
+    const view = group.openView();
+    rows.replace(toKey(0), rows.find(toKey(0))!.value, new Uint8Array(100).fill(2));
+    Array.from(view.writeBack());
+    expect([[...view.frames()][0]!.at(-1), rows.get(toKey(0))!.at(-1)]).toEqual([1, 2]);
+  });
+
+  it('ends a scan by its new size, also if the scan reads the database', async () => {
+    const { cache, rows } = await openFilled(Infinity, 9);
+    for (let at = 0; at < 9; at++)
+      rows.replace(toKey(at), rows.find(toKey(at))!.value, new Uint8Array(300_000));
+    expect(rows.list(EVERYTHING, 9, 2 ** 20)).toHaveLength(4);
+    for (const _ of ['from the database', 'from a page']) {
+      expect(rows.scan(EVERYTHING, 9).rows.map(({ value }) => value.length)).toEqual(Array(4).fill(300_000));
+      cache.trim();
+    }
+  });
+
+  it('does not fail the eviction that another group causes, if its own disk fails', async () => {
+    const { cache, database, group, rows } = await openChanged(400_000, 500, 1);
+    vi.mocked(database.write).mockImplementation(() => {
+      throw new Error('EIO');
+    });
+    cache.add(Object.assign(new Ballast(), { bytes: 400_000 }));
+    expect(() => cache.trim()).not.toThrow();
+    expect(() => group.assertHealthy()).toThrow('EIO');
+    expect(() => rows.get('other')).toThrow('the disk of this node has failed');
+  });
+});
+
+it('knows the most that dirty sources may add to the size of the rows', async () => {
+  const { cache, group, rows } = open(Infinity);
+  cache.add(Object.assign(new Ballast(), { bytes: 1_000_000 }));
+  new TextSources(rows).change('a', 'x'.repeat(50_000));
+  const { bytes, maxBytes } = group;
+  await group.openView().drain(async () => {});
+  expect([bytes + 50_000, maxBytes, group.maxBytes]).toEqual(Array(3).fill(group.bytes));
 });
 
 it('keeps hot rows during a scan of twenty times its size', async () => {

@@ -1,15 +1,10 @@
 import { setImmediate } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
 import { ByteWriter, concatBytes, seededRandom } from '../../../src/toolkit/base/index.js';
-import {
-  type DeferredRow,
-  GroupRows,
-  type MachineRows,
-  MemoryDatabase,
-} from '../../../src/toolkit/rows/index.js';
+import { GroupRows, type MachineRows, MemoryDatabase } from '../../../src/toolkit/rows/index.js';
 import { Gaps } from '../../../src/toolkit/storage/rows/gaps.js';
 import { SimulatedDisk } from '../../../src/toolkit/storage/simulated.js';
-import { createDirectory, EVERYTHING, openRows, show, toBytes } from './support.js';
+import { createDirectory, EVERYTHING, openRows, show, TextSources, toBytes } from './support.js';
 
 type Model = Map<string, string>;
 
@@ -27,28 +22,23 @@ function createWorkload(rows: MachineRows, model: Model, seed: number): (count: 
   const random = seededRandom(seed);
   const pick = (count: number): number => Math.floor(random() * count);
   const pickKey = (): string => String.fromCharCode(pick(255)) + ['', '\0', '\xff'][pick(3)]!;
-  const deferred = new Map<string, DeferredRow>();
+  const sources = new TextSources(rows);
+  /** A key has either a source or a cached row. */
+  const hasSource = (key: string): boolean => key.length === 1;
   const operations: readonly ((key: string, value: string) => unknown)[] = [
-    (key, value) => [rows.set(key, toBytes(value)), model.set(key, value), deferred.delete(key)],
-    (key) => [rows.delete(key), model.delete(key), deferred.delete(key)],
+    (key, value) => [rows.set(key, toBytes(value)), model.set(key, value), sources.cached.delete(key)],
+    (key) => [rows.delete(key), model.delete(key), sources.cached.delete(key)],
     (key, value) => {
-      deferred.get(key)?.prepareChange();
+      if (hasSource(key)) sources.change(key, value);
+      else rows.replace(key, rows.find(key)?.value, toBytes(value));
       model.set(key, value);
-      if (!deferred.has(key))
-        deferred.set(
-          key,
-          rows.defer(key, {
-            stored: rows.get(key),
-            encodeRow: () => (deferred.delete(key), toBytes(model.get(key)!)),
-          }),
-        );
     },
     (key) => expect(rows.get(key) && Buffer.from(rows.get(key)!).toString()).toBe(model.get(key)),
     (from) => {
       const [to, limit, isReversed] = [pickKey(), pick(12), pick(2) === 0];
       const keys = [...model.keys()].filter((key) => from <= key && key < to).toSorted();
-      expect(rows.list({ from, to, isReversed }, limit).map(([key]) => key)).toEqual(
-        (isReversed ? keys.toReversed() : keys).slice(0, limit),
+      expect(show(rows.list({ from, to, isReversed }, limit))).toEqual(
+        (isReversed ? keys.toReversed() : keys).slice(0, limit).map((key) => `${key}=${model.get(key)}`),
       );
     },
   ];
@@ -135,11 +125,11 @@ it('rows wait in memory while the disk is full, up to a limit', async () => {
   expect(rows.list(EVERYTHING, Infinity)).toHaveLength(20);
 });
 
-it('while a view saves its deferred rows, a writer never waits for more than a part of them', async () => {
+it('while a view writes back its dirty items, a writer never waits for more than a part of them', async () => {
   const group = new GroupRows();
   const rows = group.forMachine(7);
-  for (let at = 0; at < 100; at++)
-    rows.defer(`deferred ${at}`, { stored: undefined, encodeRow: () => new Uint8Array(2 ** 17) });
+  const sources = new TextSources(rows);
+  for (let at = 0; at < 100; at++) sources.change(`dirty ${at}`, 'x'.repeat(2 ** 17));
   const stepsWithWrites = new Set<number>();
   let step = 0;
   const view = group.openView();

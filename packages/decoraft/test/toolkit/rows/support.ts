@@ -4,7 +4,13 @@ import { join } from 'node:path';
 import { onTestFinished } from 'vitest';
 import { NO_BYTES, type Row } from '../../../src/toolkit/base/index.js';
 import { nodeId, type StoredSnapshot, toIndex, toTerm } from '../../../src/toolkit/raft/index.js';
-import { GroupRows, RowTotals, type RowView } from '../../../src/toolkit/rows/index.js';
+import {
+  GroupRows,
+  type MachineRows,
+  RowSource,
+  RowTotals,
+  type RowView,
+} from '../../../src/toolkit/rows/index.js';
 import { type Disk, durableStorage, nodeDisk, type OpenOptions } from '../../../src/toolkit/storage/index.js';
 import { metadata, read, toChunks } from '../storage/support/snapshots.js';
 
@@ -13,6 +19,36 @@ export const EVERYTHING = { from: '', to: '\xff' };
 export const toBytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 export const show = (rows: readonly Row[]): string[] =>
   rows.map(([key, value]) => `${key}=${Buffer.from(value).toString()}`);
+
+class TextSource extends RowSource {
+  text = '';
+
+  constructor(readonly fullKey: string) {
+    super();
+  }
+
+  encodeRow = (): Uint8Array => toBytes(this.text);
+  evict = (): boolean => false;
+}
+
+/** A cache of objects that stand for rows, like that of entities. */
+export class TextSources {
+  readonly cached = new Map<string, TextSource>();
+
+  constructor(readonly rows: MachineRows) {
+    rows.addSources((key) => this.cached.get(key));
+  }
+
+  change(key: string, text: string): void {
+    const { cached, rows } = this;
+    const source =
+      cached.get(key) ?? Object.assign(new TextSource(rows.toFullKey(key)), { stored: rows.get(key) });
+    cached.set(key, source);
+    source.prepareChange();
+    source.text = text;
+    rows.markDirty(source, text.length);
+  }
+}
 
 export async function createDirectory(): Promise<string> {
   const directory = await mkdtemp(join(tmpdir(), 'decoraft-rows-'));

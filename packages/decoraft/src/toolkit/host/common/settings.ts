@@ -136,7 +136,7 @@ const NODE_SETTING_TYPES = {
   electionTicks: is.withDefault(is.integer(1), 10),
   callTimeoutMs: is.withDefault(is.integer(50), 1_000),
   leaseReads: is.withDefault(is.boolean, false),
-  snapshotEntries: is.withDefault(is.integer(1), 100_000),
+  snapshotEntries: is.withDefault(is.integer(1), 1_000_000),
   snapshotBytes: is.withDefault(is.integer(1), 256 * MEBIBYTE),
   maxSnapshotBytes: is.withDefault(is.integer(1), 16_384 * MEBIBYTE),
   maxHeapFraction: is.withDefault(is.number(0.01, 1), 0.5),

@@ -29,8 +29,11 @@ export class NodeSnapshots {
   readonly gauge: SpaceGauge = {
     read: () => {
       const { group, scheduler } = this.#options;
-      const rowBytes = group.replica.rows.bytes;
-      return { measuredBytes: group.snapshotBytes + rowBytes, maxBytes: scheduler.maxBytes + rowBytes };
+      const { rows } = group.replica;
+      return {
+        measuredBytes: group.snapshotBytes + rows.bytes,
+        maxBytes: scheduler.maxBytes + rows.maxBytes,
+      };
     },
     measure: async () => {
       await this.#options.applyLoop.whenBetweenEntries();

@@ -556,10 +556,11 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
 
   /** Frees the rows and their files. The replica cannot be used afterwards. */
   close(): void {
+    // First, so that the caches write nothing back.
+    this.rows.close();
     this.proxies.clear();
     this.entities.close();
     this.tables.close();
-    this.rows.close();
   }
 
   /**

@@ -4,14 +4,8 @@
  */
 import { ByteReader, bytesToKey, ByteWriter, DecoraftError, type RowKey } from '../../base/index.js';
 import { readMany } from '../../protocol/index.js';
-import {
-  type CacheBudget,
-  CacheItem,
-  type DeferredRow,
-  type MachineRows,
-  type RowSource,
-} from '../../rows/index.js';
-import { toOwner, toTablePrefix } from './keys.js';
+import { type CacheBudget, compactBytes, type MachineRows, RowSource } from '../../rows/index.js';
+import { isOwner, readEntityKey, toOwner, toTablePrefix } from './keys.js';
 
 const DIRECTORY_FORMAT = 3;
 /** The memory of a cached directory without heads, and of each head. */
@@ -68,12 +62,9 @@ export interface TableHead {
 
 export const needsRow = ({ hasGarbage, heads }: Directory): boolean => hasGarbage || heads.length > 0;
 
-class CachedDirectory extends CacheItem implements RowSource {
+class CachedDirectory extends RowSource {
   readonly key: string | undefined;
   directory: Directory;
-  stored: RowSource['stored'];
-  /** Set while the row is older than {@link directory}. */
-  unsaved: DeferredRow | undefined;
   readonly #cache: Directories;
 
   constructor(cache: Directories, key: string | undefined, directory: Directory) {
@@ -84,31 +75,30 @@ class CachedDirectory extends CacheItem implements RowSource {
     this.bytes = weighDirectory(directory);
   }
 
+  get fullKey(): RowKey {
+    return this.#cache.rows.toFullKey(this.directory.owner);
+  }
+
   encodeRow(): Uint8Array {
-    this.unsaved = undefined;
     return encodeDirectory(this.directory);
   }
 
   evict(): boolean {
-    try {
-      this.#cache.drop(this.key);
-      return true;
-    } catch {
-      // The disk has failed, which stops the node.
-      return false;
-    }
+    this.#cache.drop(this.key);
+    return true;
   }
 }
 
 /** The directories of one machine, by the keys of their entities. A single machine has the key `undefined`. */
 export class Directories {
-  readonly #rows: MachineRows;
+  readonly rows: MachineRows;
   readonly #budget: CacheBudget;
   readonly #cached = new Map<string | undefined, CachedDirectory>();
 
   constructor(rows: MachineRows, budget: CacheBudget) {
-    this.#rows = rows;
+    this.rows = rows;
     this.#budget = budget;
+    rows.addSources((row) => (isOwner(row) ? this.#cached.get(readEntityKey(row)) : undefined));
   }
 
   /** Is safe within the user's code, which a time limit may end at any statement. */
@@ -119,7 +109,7 @@ export class Directories {
       return item.directory;
     }
     const owner = toOwner(key);
-    const directory = decodeDirectory(owner, this.#rows.get(owner));
+    const directory = decodeDirectory(owner, this.rows.get(owner));
     this.#budget.addLater(weighDirectory(directory), () => this.#getItem(key, directory));
     return directory;
   }
@@ -127,27 +117,23 @@ export class Directories {
   replace(key: string | undefined, before: Directory, after: Directory): void {
     if (!needsRow(after)) {
       this.drop(key);
-      return this.#rows.delete(after.owner);
+      return this.rows.delete(after.owner);
     }
     this.#budget.finishAdditions();
     const item = this.#getItem(key, before);
-    item.unsaved?.prepareChange();
+    item.prepareChange();
     // Encoding the old value again costs less than keeping it for each directory that is only read.
-    if (!item.unsaved && needsRow(before)) item.stored ??= encodeDirectory(before);
+    if (needsRow(before)) item.stored ??= compactBytes(encodeDirectory(before));
     item.directory = after;
-    item.unsaved ??= this.#rows.defer(after.owner, item);
+    this.rows.markDirty(item);
     this.#budget.resize(item, weighDirectory(after));
-  }
-
-  findUnsaved(key: string | undefined): DeferredRow | undefined {
-    return this.#cached.get(key)?.unsaved;
   }
 
   drop(key: string | undefined): void {
     this.#budget.finishAdditions();
     const item = this.#cached.get(key);
     if (!item) return;
-    item.unsaved?.save();
+    item.writeBack();
     this.#cached.delete(key);
     this.#budget.delete(item);
   }
@@ -155,8 +141,7 @@ export class Directories {
   /** Must be called when all rows of the machine are replaced or deleted. */
   clear(): void {
     this.#budget.finishAdditions();
-    for (const item of this.#cached.values()) this.#budget.delete(item);
-    this.#cached.clear();
+    for (const key of this.#cached.keys()) this.drop(key);
   }
 
   #getItem(key: string | undefined, stored: Directory): CachedDirectory {

@@ -50,7 +50,7 @@ export class MachineStore {
     this.core = core;
     this.id = id;
     this.listeners = listeners;
-    this.rows = { ...rows, list: (...query) => this.#listSaved(() => rows.list(...query)) };
+    this.rows = rows;
     this.#rows = rows;
     this.directories = new Directories(rows, core.rows.cache);
   }
@@ -125,7 +125,7 @@ export class MachineStore {
     this.replace(key, before, value);
   }
 
-  /** Stores a row that is not deferred, and notifies live queries and a split. Returns a hash of the change. */
+  /** Stores a row that is not a dirty directory, and notifies live queries and a split. Returns a hash of the change. */
   replace(key: RowKey, before: Uint8Array | undefined, after: Uint8Array | undefined): number {
     const hash = this.#rows.replace(key, before, after);
     this.#noteChange(key);
@@ -235,15 +235,6 @@ export class MachineStore {
       this.replaceDirectory(key, directory, { ...directory, hasGarbage: false });
       remaining -= directoryCost;
     }
-  }
-
-  /** A list has outdated values for unsaved directories, and their sizes may even decide where it ends. */
-  #listSaved(list: () => readonly Row[]): readonly Row[] {
-    const rows = list();
-    const owners = rows.filter(([key]) => isOwner(key));
-    const unsaved = owners.flatMap(([owner]) => this.directories.findUnsaved(readEntityKey(owner)) ?? []);
-    for (const row of unsaved) row.save();
-    return unsaved.length > 0 ? this.#listSaved(list) : rows;
   }
 
   /** Adds a directory to the counts of the summary, or with -1 subtracts it. */

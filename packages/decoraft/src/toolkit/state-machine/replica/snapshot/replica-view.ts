@@ -159,7 +159,7 @@ export class ReplicaView {
     comparedHead: Uint8Array,
     saved: ReplicaViewOptions['saved'],
   ): Generator<ViewOutput, void> {
-    for (const _ of this.rows.saveDeferred()) yield { kind: 'pause' };
+    for (const _ of this.rows.writeBack()) yield { kind: 'pause' };
     const { totals } = this.rows;
     const chunks = new FixedSizeChunker(CHUNK_BYTES);
     chunks.add(headBytes(head));

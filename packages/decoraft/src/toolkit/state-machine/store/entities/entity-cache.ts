@@ -35,6 +35,7 @@ export class EntityCache {
   }
 
   delete(entity: Entity): void {
+    entity.writeBack();
     this.#entities.delete(entity.key);
     entity.footprint.isCached = false;
     if (entity.machine) this.#proxies.drop(entity.machine.instance);

@@ -18,7 +18,14 @@
  *
  * Calls, events and live queries are those of a single machine, with the key as the first argument.
  */
-import { DecoraftError, getErrorMessageWithoutCode, getUser, rethrowFault } from '../../../base/index.js';
+import {
+  DecoraftError,
+  getErrorMessageWithoutCode,
+  getUser,
+  NO_BYTES,
+  rethrowFault,
+  type RowKey,
+} from '../../../base/index.js';
 import { checkEntityKey, hasPartitions, MAX_LISTED_KEYS, type SessionId } from '../../../protocol/index.js';
 import { CallFailed, type UserCall } from '../../replica/execution/user-calls.js';
 import { SUSPENDED } from '../../replica/common/entry-result.js';
@@ -93,8 +100,8 @@ export class EntityStore {
     this.#core = core;
     this.#ownership = core.features.ownership;
     this.#versions = machine;
-    this.#rows = new EntityRows(core.rows.forMachine(machine.id));
     this.#cache = new EntityCache(core.rows.cache, core.proxies);
+    this.#rows = new EntityRows(core.rows.forMachine(machine.id), (key) => this.#cache.get(key));
   }
 
   get machine(): RegisteredMachine {
@@ -140,7 +147,7 @@ export class EntityStore {
       cached.uses += 1;
       return cached;
     }
-    if (cached) this.#drop(cached);
+    if (cached) this.#cache.delete(cached);
     checkEntityKey(this.machine.name, key);
     const entity = new Entity(this, key, this.#rows.get(key));
     entity.switchCount = this.#switchCount;
@@ -159,26 +166,21 @@ export class EntityStore {
 
   /** Adds the result of {@link peek} to the cache, if it exists. Evicts nothing. */
   adopt(entity: Entity): void {
-    const cached = this.#cache.get(entity.key);
     entity.uses += 1;
-    if (cached === entity) return;
-    if (cached) this.#drop(cached);
+    if (entity.footprint.isCached) return;
+    const cached = this.#cache.get(entity.key);
+    if (cached) this.#cache.delete(cached);
     if (entity.exists) this.#cache.add(entity);
   }
 
   /** Must follow the nested calls of an entity. */
   noteVisited(entity: Entity): void {
-    this.#cache.trim(this.#cache.get(entity.key));
+    this.#cache.trim(entity.footprint.isCached ? entity : undefined);
   }
 
   /** Removes an entity from the cache, if it is there. */
   putToSleep(key: string): void {
     this.#cache.get(key)?.evict();
-  }
-
-  #drop(entity: Entity): void {
-    entity.unsaved?.save();
-    this.#cache.delete(entity);
   }
 
   /**
@@ -251,14 +253,14 @@ export class EntityStore {
   }
 
   /** Must be called before an entity or its header may change. */
-  prepareChange({ key, unsaved }: Entity): void {
-    unsaved?.prepareChange();
-    this.#ownership.noteChange(this.machine.id, key);
+  prepareChange(entity: Entity): void {
+    entity.prepareChange();
+    this.#ownership.noteChange(this.machine.id, entity.key);
   }
 
   /** Makes the fields that a command has left part of the record. */
   commit(entity: Entity): void {
-    const { header } = entity;
+    const { bytes: bytesBefore, exists, header } = entity;
     const { version } = this;
     const digest = this.#core.calls.digest.running;
     // No undo log has seen the results of an import, a constructor or a migration.
@@ -268,14 +270,16 @@ export class EntityStore {
       if (entity.exists) this.#count(header.version, -1);
       this.#count((header.version = version), 1);
     }
-    if (!entity.exists) this.#create(entity);
+    if (!exists) this.#create(entity);
     if (entity.machine) entity.record = undefined;
     header.failedBehaviour = 0;
     header.hadFault = false;
     header.changedAt = this.#core.visibleIndex;
     this.#cache.recount(entity);
-    this.#markChanged(entity);
+    this.#markChanged(entity, Math.max(0, entity.bytes - bytesBefore));
     this.#core.builds.noteChange(this.machine.id, entity.key);
+    // The database needs the new key now. With the record, an entity that never changes again needs no second write.
+    if (!exists) tryWriteBack(entity);
   }
 
   /** Includes the entities that have moved, until they are purged. */
@@ -327,10 +331,7 @@ export class EntityStore {
   *scanRecords(after = ''): Generator<ScannedRecord, void> {
     const rows = this.#rows;
     for (let page = rows.listRecords(after); page.length > 0; page = rows.listRecords(page.at(-1)![0])) {
-      // This precedes the first yield, because the caller may evict an entity, which then counts as saved.
-      const isStale = page.map(([key]) => this.#cache.get(key)?.unsaved !== undefined);
-      for (const [at, [key, listed]] of page.entries()) {
-        const bytes = isStale[at] ? rows.get(key)! : listed;
+      for (const [key, bytes] of page) {
         const { header, state } = decodeRecord(bytes);
         yield { key, bytes, header, state };
       }
@@ -622,8 +623,10 @@ export class EntityStore {
   destroy(entity: Entity): void {
     if (!entity.exists) return;
     this.#rows.updateIndexes(entity.key, entity.indexed, NOT_INDEXED);
+    entity.prepareChange();
+    // The deletion writes a dirty entity back first, and needs none of its fields.
+    entity.state = NO_BYTES;
     this.#rows.delete(entity.key);
-    entity.unsaved = undefined;
     this.#cache.delete(entity);
     this.#count(entity.header.version, -1);
     this.#core.builds.noteChange(this.machine.id, entity.key);
@@ -644,11 +647,15 @@ export class EntityStore {
     return true;
   }
 
-  #markChanged(entity: Entity): void {
+  #markChanged(entity: Entity, addedBytes = 0): void {
     const { header, indexed, key } = entity;
-    entity.unsaved ??= this.#rows.defer(key, entity);
+    this.#rows.markDirty(entity, addedBytes);
     this.#rows.updateIndexes(key, indexed, header);
     entity.indexed = toIndexed(header);
+  }
+
+  toFullKey(key: string): RowKey {
+    return this.#rows.toFullKey(key);
   }
 
   noteSaved(key: string, bytes: number): void {
@@ -657,13 +664,19 @@ export class EntityStore {
     this.#core.options.onLargeEntity?.({ machine: this.machine.name, key, bytes });
   }
 
-  /** An entity stays awake if the disk has failed, which stops the node. */
   evict(entity: Entity): boolean {
-    try {
-      this.#drop(entity);
-      return true;
-    } catch {
-      return false;
-    }
+    const isClean = tryWriteBack(entity);
+    if (isClean) this.#cache.delete(entity);
+    return isClean;
+  }
+}
+
+/** Under the first rules, a command can leave fields that cannot be encoded. The next snapshot reports that error. */
+function tryWriteBack(entity: Entity): boolean {
+  try {
+    entity.writeBack();
+    return true;
+  } catch {
+    return false;
   }
 }

@@ -30,7 +30,7 @@ export class EntityVisit implements Visit {
   beforeChange(): void {
     const { entity } = this;
     // An open snapshot only receives the old record at the commit.
-    if (entity.exists && entity.unsaved?.isInView()) entity.keepState();
+    if (entity.exists && entity.isInView) entity.keepState();
   }
 
   beforeCommit(): void {

@@ -1,13 +1,6 @@
-import { assertInvariant, getUser, runUserCode } from '../../../base/index.js';
+import { assertInvariant, getUser, type RowKey, runUserCode } from '../../../base/index.js';
 import type { MachineId, TimerId } from '../../../protocol/index.js';
-import {
-  CacheItem,
-  type CompactBytes,
-  compactBytes,
-  expandBytes,
-  type DeferredRow,
-  type RowSource,
-} from '../../../rows/index.js';
+import { type CompactBytes, compactBytes, expandBytes, RowSource } from '../../../rows/index.js';
 import { setKey, type StateMachine } from '../../api/machine.js';
 import { type CommandCause, getAllowance, weighCall } from '../../replica/common/delivery.js';
 import { listDeletedFields, migrateState, type StoredFields } from '../../replica/machines/migration.js';
@@ -38,10 +31,11 @@ interface Store extends SemanticsSource {
   /** Returns false if the entity must stay in the cache. */
   evict(entity: Entity): boolean;
   noteSaved(key: string, recordBytes: number): void;
+  toFullKey(key: string): RowKey;
 }
 
 /** One entity in the heap: its record, and its instance once a call has needed it. */
-export class Entity extends CacheItem implements RowSource, TimerStore {
+export class Entity extends RowSource implements TimerStore {
   readonly key: string;
   readonly header: EntityHeader;
   /** A record that ends with the current {@link state}. Its header may be outdated or missing. */
@@ -55,9 +49,6 @@ export class Entity extends CacheItem implements RowSource, TimerStore {
   failure: string | undefined;
   /** False until the first successful command. */
   exists: boolean;
-  /** Set while the record differs from the stored one. */
-  unsaved: DeferredRow | undefined;
-  stored: RowSource['stored'];
   /** The number of tables that its store had switched to when it was loaded. A later one needs a new instance. */
   switchCount = 0;
   readonly footprint = new Footprint();
@@ -126,9 +117,12 @@ export class Entity extends CacheItem implements RowSource, TimerStore {
     return encodeRecord({ header, state: fields.state });
   }
 
+  get fullKey(): RowKey {
+    return this.#store.toFullKey(this.key);
+  }
+
   encodeRow(): Uint8Array {
     const record = this.encode();
-    this.unsaved = undefined;
     this.#store.noteSaved(this.key, record.length);
     return record;
   }

@@ -1,4 +1,4 @@
-import type { CompactBytes } from '../../../rows/index.js';
+import type { CompactBytes, RowSource } from '../../../rows/index.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import { weighState } from '../../fields/memory.js';
 import { getTable } from '../../fields/table-fields.js';
@@ -8,13 +8,13 @@ import type { EntityHeader } from './record.js';
 const OVERHEAD_BYTES = 704;
 /** The field of a table, or the function of one of its indexes. The rows are counted elsewhere. */
 const TABLE_BYTES = 64;
-/** The place of a changed entity among the deferred rows. */
-const UNSAVED_BYTES = 320;
+/** The share of a record in the totals of the rows. */
+const DIGEST_BYTES = 128;
 export const TIMER_BYTES = 256;
 const SHARE_BYTES = 128;
 const ENTRY_BYTES = 192;
 
-interface Measured {
+interface Measured extends Pick<RowSource, 'stored'> {
   readonly header: EntityHeader;
   readonly machine: RegisteredMachine | undefined;
   readonly record: CompactBytes | undefined;
@@ -42,13 +42,15 @@ export class Footprint {
     this.#argumentBytes += bytes;
   }
 
-  estimate({ header, machine, record }: Measured): number {
+  estimate({ header, machine, record, stored }: Measured): number {
     if (this.#addedBytes > this.#measuredBytes) {
       this.#addedBytes = 0;
       this.#measuredBytes = OVERHEAD_BYTES + (machine ? weighInstance(machine) : 0);
       for (const { args } of header.timers) this.#measuredBytes += TIMER_BYTES + args.length;
     }
-    const stateBytes = record?.length ?? UNSAVED_BYTES;
+    // A changed entity keeps its old record until it is written back.
+    const kept = record ?? stored;
+    const stateBytes = typeof kept === 'string' || kept instanceof Uint8Array ? kept.length : DIGEST_BYTES;
     const meterBytes = header.meter
       ? SHARE_BYTES * (header.meter.shares.length + header.meter.writes.length)
       : 0;

@@ -1,12 +1,6 @@
 import { ByteReader, ByteWriter, NO_BYTES, type RowKey } from '../../../base/index.js';
 import { compareKeys, type SessionId } from '../../../protocol/index.js';
-import {
-  decodeText,
-  type DeferredRow,
-  type MachineRows,
-  type RowSource,
-  toPrefixRange,
-} from '../../../rows/index.js';
+import { decodeText, type MachineRows, type RowSource, toPrefixRange } from '../../../rows/index.js';
 import {
   DUE_TIME,
   MAX_USER_BYTES,
@@ -51,8 +45,9 @@ export class EntityRows {
   /** The `storedBytes` of all users together. */
   userBytes = 0;
 
-  constructor(rows: MachineRows) {
+  constructor(rows: MachineRows, findCached: (key: string) => RowSource | undefined) {
     this.#rows = rows;
+    rows.addSources((row) => (row[0] === RECORD ? findCached(decodeText(row.slice(1))) : undefined));
   }
 
   get(key: string): Uint8Array | undefined {
@@ -79,8 +74,12 @@ export class EntityRows {
     this.#rows.set(toRow(RECORD, key), record);
   }
 
-  defer(key: string, source: RowSource): DeferredRow {
-    return this.#rows.defer(toRow(RECORD, key), source);
+  toFullKey(key: string): RowKey {
+    return this.#rows.toFullKey(toRow(RECORD, key));
+  }
+
+  markDirty(entity: RowSource, addedBytes: number): void {
+    this.#rows.markDirty(entity, addedBytes);
   }
 
   delete(key: string): void {
@@ -94,7 +93,7 @@ export class EntityRows {
     return this.#list(toRow(RECORD, prefix), limit, first).map((row) => decodeText(row.slice(1)));
   }
 
-  /** Returns the next few records after a key. A deferred record has outdated bytes. */
+  /** Returns the next few records after a key. */
   listRecords(after: string): readonly (readonly [key: string, record: Uint8Array])[] {
     const range = { ...toPrefixRange(RECORD), from: toRow(RECORD, `${after}\0`) };
     return this.#rows
