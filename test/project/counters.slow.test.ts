@@ -1,4 +1,5 @@
 /** Code that has used a package runs again, with the packages as its first run has left them. */
+import { DecoraftError } from 'decoraft/internal/base';
 import { localProject } from 'decoraft/internal/project';
 import { entities } from 'decoraft/server';
 import { testMachine } from 'decoraft/testing';
@@ -6,7 +7,7 @@ import type { StateMachine } from 'decoraft';
 import { format } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { createReplica, SharedLog } from '../toolkit/state-machine/nested/support.js';
-import { interruptAt } from '../support/interrupt.js';
+import { interruptAt, scriptCalls } from '../support/interrupt.js';
 import { buildProgram, createLibrary } from './deployment.js';
 import { Project } from './project.js';
 
@@ -217,10 +218,12 @@ describe('a command', () => {
       return (borderCount - 1) / 2;
     };
     const isStopped = (method: string): boolean => {
-      log.replica.calls.supervisor.runLogged = (_call, _position, body) => {
-        const result = interruptAt(borderCount, body);
-        return result.kind === 'fault' ? { kind: 'threw', thrown: new Error('stopped') } : result;
-      };
+      log.replica.calls.supervisor = scriptCalls(function* () {
+        const state = yield interruptAt(borderCount);
+        return state.kind === 'fault'
+          ? ({ kind: 'refused', error: new DecoraftError('Internal', 'stopped') } as const)
+          : state;
+      });
       return log.call(`boards.${method}`, 'a') !== undefined;
     };
     log.call('boards.store', 'a', 0);

@@ -1,6 +1,7 @@
 import type { StateMachine } from 'decoraft';
 import { hasCode } from 'decoraft/internal/base';
-import { runDecided, Settlement } from 'decoraft/internal/host';
+import { beginRun } from 'decoraft/internal/base';
+import { endDecided, Settlement } from 'decoraft/internal/host';
 import { localProject } from 'decoraft/internal/project';
 import { readVerdict, type VerdictProposal } from 'decoraft/internal/protocol';
 import { type Entry, toIndex } from 'decoraft/internal/raft';
@@ -11,7 +12,8 @@ import {
   getOriginal,
   isEntities,
   type Replica,
-  runAlone,
+  type Decision,
+  LocalSupervisor,
 } from 'decoraft/internal/state-machine';
 import type { RaftService } from 'decoraft/parts';
 import { entities } from 'decoraft/server';
@@ -32,12 +34,16 @@ const hasProposal = ({ data, kind }: Entry): boolean => kind === 'normal' && dat
 function followVerdicts(entries: readonly Entry[]): CallSupervisor {
   const settlement = new Settlement();
   for (const entry of entries) settlement.read(entry);
+  const local = new LocalSupervisor();
+  let end: () => Decision;
   return {
-    runLocal: runAlone,
-    runLogged(call, position, body) {
+    begin(call, position) {
+      end = () => (position ? endDecided(call, position) : local.end());
+      if (!position) return local.begin(call);
       const verdict = settlement.findVerdict(position, call);
-      return verdict ? { kind: 'failed', verdict } : runDecided(call, position, body);
+      return verdict ? { kind: 'verdict', verdict } : beginRun();
     },
+    end: () => end(),
   };
 }
 

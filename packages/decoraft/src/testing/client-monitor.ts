@@ -32,7 +32,7 @@ export class ProgressProbe extends StateMachine {
   /** Returns the index of its entry in the log, which is lower than `context.index`. */
   @cmd report(client: string, number: number): number {
     this.onSent(client).notify(number);
-    return (getRunning(this, 'context') as InstanceChange).position.index;
+    return (getRunning(this, 'context') as InstanceChange).command.index;
   }
 }
 

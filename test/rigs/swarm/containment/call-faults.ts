@@ -3,13 +3,13 @@ import {
   compareCallPositions,
   type LimitedRun,
   type Random,
-  type RunResult,
+  type RunState,
 } from 'decoraft/internal/base';
 import { choose, integerBetween, type SimulatedNode, type Stage } from 'decoraft/internal/testing';
-import { interruptAt } from '../../../support/interrupt.js';
+import { type Course, interruptAt } from '../../../support/interrupt.js';
 import { createViolation, type Run } from '../feature.js';
 import { drawFailsAnyCall } from './any-call.js';
-import { type RunCall, SimulatedSandbox } from './simulated-sandbox.js';
+import { SimulatedSandbox } from './simulated-sandbox.js';
 
 /** See {@link interruptAt}. Most calls enter the user's code only once. */
 const POINTS = [1, 2, 2, 2, 2, 3, 4, 4, 5, 6, 8];
@@ -57,7 +57,7 @@ export class CallFaults {
 
   readonly openSandbox = (node: SimulatedNode, group: string): SimulatedSandbox => {
     const previous = this.sandboxes.findLast((each) => each.node === node && each.group === group);
-    const sandbox = new SimulatedSandbox(node, group, previous, this.#runCall);
+    const sandbox = new SimulatedSandbox(node, group, previous, (own, run) => this.#runCall(own, run));
     this.sandboxes.push(sandbox);
     return sandbox;
   };
@@ -71,7 +71,7 @@ export class CallFaults {
     for (const end of this.#outages) end();
   }
 
-  readonly #runCall: RunCall = (sandbox, run, body) => {
+  *#runCall(sandbox: SimulatedSandbox, run: LimitedRun): Course<RunState> {
     const { call, position } = run;
     const name = position && nameCall(sandbox.group, position);
     if (position && compareCallPositions(position, sandbox.lastFinished) <= 0)
@@ -81,11 +81,11 @@ export class CallFaults {
     const stage = SPARED.test(call.method) ? undefined : this.#stage;
     const result =
       stage && this.#drawIsHeavy(call.method, name)
-        ? this.#runHeavy(stage, sandbox, run, body)
-        : this.#runToEnd(stage ? RETRY_SHARE : 0, body);
+        ? yield* this.#runHeavy(stage, sandbox, run)
+        : yield* this.#runToEnd(stage ? RETRY_SHARE : 0);
     if (name && result.kind !== 'fault') this.finished.set(name, sandbox.node.id);
     return result;
-  };
+  }
 
   /** Prefers the methods that run rarely, such as migrations. */
   #drawIsHeavy(method: string, name: string | undefined): boolean {
@@ -98,24 +98,19 @@ export class CallFaults {
     return this.#heavy.has(name);
   }
 
-  #runToEnd<Value>(retryShare: number, body: () => Value): RunResult<Value> {
+  *#runToEnd(retryShare: number): Course<RunState> {
     const point = this.#random() < retryShare ? choose(this.#random, POINTS) : Infinity;
-    const result = interruptAt(point, body);
-    return result.kind === 'fault' ? interruptAt(Infinity, body) : result;
+    const result = yield interruptAt(point);
+    return result.kind === 'fault' ? yield interruptAt(Infinity) : result;
   }
 
-  #runHeavy<Value>(
-    stage: Stage,
-    sandbox: SimulatedSandbox,
-    run: LimitedRun,
-    body: () => Value,
-  ): RunResult<Value> {
+  *#runHeavy(stage: Stage, sandbox: SimulatedSandbox, run: LimitedRun): Course<RunState> {
     const random = this.#random;
     const { group, node } = sandbox;
     const { call, limitMs, position } = run;
     const name = position ? nameCall(group, position) : `${group} at ${stage.world.nowMs} ms`;
     // The dangerous order is a call that finishes on one node, and then has a fault on another.
-    const result = interruptAt(choose(random, this.finished.has(name) ? [1, 2] : POINTS), body);
+    const result = yield interruptAt(choose(random, this.finished.has(name) ? [1, 2] : POINTS));
     const hasOutage = this.#drawHasOutage(stage, name);
     stage.world.scheduler.note(node.id, 'heavy-call', `${name} ${call.method}: ${result.kind}`);
     if (result.kind !== 'fault') {

@@ -4,17 +4,14 @@ import {
   compareCallPositions,
   type Fault,
   type LimitedRun,
-  type RunResult,
+  type RunState,
   type Sandbox,
 } from 'decoraft/internal/base';
 import type { SimulatedNode } from 'decoraft/internal/testing';
+import { type Course, scriptCalls } from '../../../support/interrupt.js';
 
-/** Decides the course of each run. */
-export type RunCall = <Value>(
-  sandbox: SimulatedSandbox,
-  run: LimitedRun,
-  body: () => Value,
-) => RunResult<Value>;
+/** Decides the course of each call. */
+type RunCall = (sandbox: SimulatedSandbox, run: LimitedRun) => Course<RunState>;
 
 /** The sandbox of one group in one process of a simulated node. */
 export class SimulatedSandbox implements Sandbox {
@@ -65,12 +62,16 @@ export class SimulatedSandbox implements Sandbox {
     this.terms = terms;
   }
 
-  run<Value>(run: LimitedRun, body: () => Value): RunResult<Value> {
+  readonly #calls = scriptCalls((run: LimitedRun) => this.#run(run));
+  readonly begin = (run: LimitedRun): RunState => this.#calls.begin(run);
+  readonly end = (): RunState => this.#calls.end();
+
+  *#run(run: LimitedRun): Course<RunState> {
     const { limitMs, position } = run;
     // The simulator only removes a process after its current event. No further call of the log may finish there.
     if (position && !this.isAlive) return { kind: 'fault', fault: { cause: 'crash', limitMs, stack: '' } };
     if (position) this.#due = undefined;
-    const result = this.#runCall(this, run, body);
+    const result = yield* this.#runCall(this, run);
     if (position && result.kind !== 'fault') this.lastFinished = position;
     else if (position && this.isAlive) this.#due = { position, terms: this.terms };
     return result;

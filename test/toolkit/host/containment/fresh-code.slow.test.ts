@@ -1,8 +1,9 @@
 /** A call that is stopped within a library must not change what later calls calculate. */
-import { callGuard, detectFault, NEVER_INTERRUPTS, type Sandbox } from 'decoraft/internal/base';
+import { callGuard, NEVER_INTERRUPTS, type Sandbox } from 'decoraft/internal/base';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { buildProgram, createLibrary, deploy, type Program } from '../../../project/deployment.js';
 import { Project } from '../../../project/project.js';
+import { scriptCalls } from '../../../support/interrupt.js';
 import { VirtualCluster } from '../../../support/virtual-cluster.js';
 
 const createMoney = (name: string) =>
@@ -117,13 +118,16 @@ const SANDBOX: Sandbox = {
   records: [],
   keep() {},
   setTerms() {},
-  run(_run, body) {
-    const first = detectFault(() => {
-      callGuard.maxDepth = NEEDS_SECOND_TRY / 2;
-      return body();
-    }, NEVER_INTERRUPTS);
-    return first.kind === 'fault' ? detectFault(body, NEVER_INTERRUPTS) : first;
-  },
+  ...scriptCalls(function* () {
+    const first = yield {
+      ...NEVER_INTERRUPTS,
+      enter(code) {
+        callGuard.maxDepth = NEEDS_SECOND_TRY / 2;
+        return code();
+      },
+    };
+    return first.kind === 'fault' ? yield NEVER_INTERRUPTS : first;
+  }),
 };
 
 let project: Project;

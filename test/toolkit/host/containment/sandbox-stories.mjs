@@ -11,9 +11,23 @@ const [story, directory] = process.argv.slice(2);
 const sandbox = openProcessSandbox({ group: 'main', directory, logger: noopLogger });
 sandbox.setTerms([2, 5]);
 
+/** Returns the fault of a call, or else the outcome of its last run. */
+function runCall(limits, body) {
+  let outcome;
+  let state = sandbox.begin(limits);
+  for (; state.kind === 'run'; state = sandbox.end()) {
+    try {
+      outcome = { kind: 'returned', value: body() };
+    } catch (thrown) {
+      outcome = { kind: 'threw', thrown };
+    }
+  }
+  return state.kind === 'fault' ? state : outcome;
+}
+
 function run(code, options = {}) {
   const call = { call: { method: 'cart.add' }, position: { index: 7, step: 1 }, isLarge: false };
-  return sandbox.run({ ...call, limitMs: 50, isSuspect: false, ...options }, () => runUserCode(code));
+  return runCall({ ...call, limitMs: 50, isSuspect: false, ...options }, () => runUserCode(code));
 }
 
 /** Released code does this in each loop. */
@@ -95,7 +109,7 @@ const STORIES = {
     run(() => undefined, { isRepeat: true });
     const ofRepeatMs = costMs;
     for (let at = 0; at < 100; at++) run(() => undefined, { call: { method: `cart.method${at}` } });
-    sandbox.run({ call: { method: 'cart.notify' }, limitMs: 60_000, isSuspect: true }, () => {
+    runCall({ call: { method: 'cart.notify' }, limitMs: 60_000, isSuspect: true }, () => {
       for (let at = 0; at < 100; at++) runUserCode(() => undefined);
     });
     return { costMs, ofRepeatMs };

@@ -1,13 +1,19 @@
 import { cmd, qry, StateMachine } from 'decoraft';
 import type { Cluster } from 'decoraft/client';
-import { type CallRecord, DecoraftError, type Sandbox } from 'decoraft/internal/base';
+import {
+  type CallRecord,
+  DecoraftError,
+  type LimitedRun,
+  type RunState,
+  type Sandbox,
+} from 'decoraft/internal/base';
 import type { HostSettings } from 'decoraft/internal/host';
 import { ADMIN_SERVICE, type CallDecision, type UndecidedCall } from 'decoraft/internal/protocol';
 import { AdminServiceClient } from 'decoraft/internal/server';
 import { defineOperations } from 'decoraft/internal/state-machine';
 import { expect, onTestFinished } from 'vitest';
 import { FaultyLinks } from '../../../support/faulty-links.js';
-import { interruptAt } from '../../../support/interrupt.js';
+import { type Course as Runs, interruptAt, scriptCalls } from '../../../support/interrupt.js';
 import { VirtualCluster, type VirtualOptions } from '../../../support/virtual-cluster.js';
 import { Caller } from '../../../rigs/swarm/feature.js';
 
@@ -186,14 +192,16 @@ export class ScriptedCluster {
         if (!this.keepsRanges) this.#unreached.set(id, { timeMs: 0, terms, unreached });
       },
       close: () => void this.#unreached.delete(id),
-      run: ({ call, limitMs }, body) => {
-        if (!this.heavyMethods.test(call.method)) return interruptAt(Infinity, body);
-        const { andThen, finishes, needsMs = Infinity } = this.script.shift() ?? {};
-        const result = interruptAt(finishes || needsMs <= limitMs ? Infinity : 2, body);
-        this.runs.push(id);
-        andThen?.();
-        return result.kind === 'fault' ? { ...result, fault: { ...result.fault, limitMs } } : result;
-      },
+      ...scriptCalls((run: LimitedRun) => this.#run(id, run)),
     };
+  }
+
+  *#run(id: string, { call, limitMs }: LimitedRun): Runs<RunState> {
+    if (!this.heavyMethods.test(call.method)) return yield interruptAt(Infinity);
+    const { andThen, finishes, needsMs = Infinity } = this.script.shift() ?? {};
+    const state = yield interruptAt(finishes || needsMs <= limitMs ? Infinity : 2);
+    this.runs.push(id);
+    andThen?.();
+    return state.kind === 'fault' ? { ...state, fault: { ...state.fault, limitMs } } : state;
   }
 }

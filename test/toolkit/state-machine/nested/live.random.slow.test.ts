@@ -13,7 +13,7 @@ import { Audience, describeOutcome, listArguments } from '../../../rigs/swarm/li
 import * as first from '../../../rigs/swarm/live/generated/operations.js';
 import * as second from '../../../rigs/swarm/live/release-2/generated/operations.js';
 import { Scenario } from '../../../rigs/swarm/live/scenario.js';
-import { interruptAt } from '../../../support/interrupt.js';
+import { interruptAt, scriptCalls } from '../../../support/interrupt.js';
 import { SEED, seeds } from '../../../support/seeds.js';
 import { createErasure } from '../../../rigs/swarm/features/erasures.js';
 import { createReplica, lowerLimits, SharedLog } from './support.js';
@@ -96,12 +96,12 @@ function passSecond(replica: Replica): void {
 }
 
 /** Stops some queries and rules, and gives them another try, as a busy node does. */
-function interruptQueries({ calls: { supervisor } }: Replica, random: Random): void {
-  const runLocal = supervisor.runLocal.bind(supervisor);
-  supervisor.runLocal = (call, body) => {
-    const result = interruptAt(1 + Math.floor(random() * 20), body);
-    return result.kind === 'fault' ? runLocal(call, body) : result;
-  };
+function interruptQueries({ calls }: Replica, random: Random): void {
+  calls.supervisor = scriptCalls(function* (_call, position) {
+    const state = yield interruptAt(position ? Infinity : 1 + Math.floor(random() * 20));
+    if (state.kind === 'fault') expect(yield interruptAt(Infinity)).toEqual({ kind: 'done' });
+    return { kind: 'done' } as const;
+  });
 }
 
 /** Returns the ways in which the state or the code changes without a command. Each returns a text of its effect. */

@@ -3,7 +3,7 @@ import { createContext, Script } from 'node:vm';
 import {
   callGuard,
   concatBytes,
-  detectFault,
+  DecoraftError,
   type Interrupter,
   NEVER_INTERRUPTS,
 } from 'decoraft/internal/base';
@@ -11,6 +11,7 @@ import { CacheBudget, type Replica } from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
+import { scriptCalls } from '../../../support/interrupt.js';
 import { seeds } from '../../../support/seeds.js';
 import type { Kind, Step } from './cell.machine.js';
 import { Model } from './cell-model.js';
@@ -69,13 +70,13 @@ function runEndlessly(replica: Replica, machine: Kind, key: string, steps: reado
   const { supervisor } = calls;
   const call = toCall(`${machine}.run`, [key, steps, true]);
   let wasStopped = false;
-  const runLogged: typeof supervisor.runLogged = (_call, _position, body) => {
-    wasStopped = detectFault(body, TERMINATOR).kind === 'fault';
-    return { kind: 'threw', thrown: new Error('stopped') };
-  };
-  calls.supervisor = { runLocal: supervisor.runLocal.bind(supervisor), runLogged };
-  const invocation = dispatcher.resolve('cmd', call).toInvocation(call.args);
-  expect(() => commands.execute(invocation, commands.nextPosition())).toThrow('stopped');
+  calls.supervisor = scriptCalls(function* () {
+    wasStopped = (yield TERMINATOR).kind === 'fault';
+    return { kind: 'refused', error: new DecoraftError('Internal', 'stopped') } as const;
+  });
+  const execute = () =>
+    commands.execute(dispatcher.resolve('cmd', call), commands.nextPosition(), key, call.args);
+  expect(execute).toThrow('stopped');
   calls.supervisor = supervisor;
   return wasStopped;
 }

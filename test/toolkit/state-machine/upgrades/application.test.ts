@@ -56,9 +56,9 @@ describe('a switch', () => {
     log.call('shelves.sell', 'top');
     const { supervisor } = replica.calls;
     replica.calls.supervisor = {
-      runLocal: (...args) => supervisor.runLocal(...args),
-      runLogged: (own, ...rest) =>
-        own.machine.name === 'safe' ? { kind: 'suspended' } : supervisor.runLogged(own, ...rest),
+      begin: (call, position) =>
+        position && call.machine.name === 'safe' ? { kind: 'wait' } : supervisor.begin(call, position),
+      end: (failure) => supervisor.end(failure),
     };
     const data = encodeTimestampedProposal(1_000, encodeProposal(propose(next)));
     const entry = { index: replica.appliedIndex + 1, term: 1, data };

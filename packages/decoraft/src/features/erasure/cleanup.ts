@@ -1,5 +1,5 @@
 /** Calls `beforeErasure()`. No outcome of that method stops an erasure. */
-import { NO_BYTES, type Principal } from '../../toolkit/base/index.js';
+import type { Principal } from '../../toolkit/base/index.js';
 import {
   type EntityAddress,
   type FailedCleanup,
@@ -9,7 +9,7 @@ import {
 import { hashString } from '../../toolkit/rows/index.js';
 import type { Replica } from '../../toolkit/state-machine/index.js';
 import { callHook } from '../../toolkit/state-machine/replica/registry/operation.js';
-import type { CommandMethod } from '../../toolkit/state-machine/replica/execution/invocation.js';
+import type { CommandMethod } from '../../toolkit/state-machine/replica/execution/command-method.js';
 import { toErrorOutcome } from '../../toolkit/state-machine/replica/common/entry-result.js';
 import type { RegisteredMachine } from '../../toolkit/state-machine/replica/machines/registration.js';
 import type { PausableWork } from '../../toolkit/state-machine/replica/common/pausable.js';
@@ -100,7 +100,7 @@ function runHook(replica: Replica, machine: RegisteredMachine, key: string): Mes
   };
   const position = commands.nextPosition(undefined, ERASURE, 'erasure');
   try {
-    commands.execute({ method, key, args: NO_BYTES }, position);
+    commands.execute(method, position, key);
     return undefined;
   } catch (thrown) {
     return toErrorOutcome(codec, thrown);

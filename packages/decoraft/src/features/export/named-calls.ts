@@ -20,6 +20,7 @@ import { event } from '../../toolkit/state-machine/api/event.js';
 import { StateMachine } from '../../toolkit/state-machine/api/machine.js';
 import { decodeCall } from '../../toolkit/state-machine/replica/machines/decode-call.js';
 import type { BoundOperation } from '../../toolkit/state-machine/replica/registry/operation.js';
+import { toErrorOutcome } from '../../toolkit/state-machine/replica/common/entry-result.js';
 import type { ReplicaCore } from '../../toolkit/state-machine/replica/replica-core.js';
 import type {
   CheckContext,
@@ -68,15 +69,22 @@ export class NamedCalls implements SystemCalls {
   }
 
   run(call: Call, session: SessionId | undefined, principal: Principal | undefined): Outcome {
-    const { codec, commands } = this.#core;
+    const { codec, commands, dispatcher, options } = this.#core;
     const change = (bound: BoundOperation): unknown => {
       const [selection, last] = splitNamedArguments(bound.read(call.args));
       if (call.operation === DELETE_NAMED.id) return this.#named.delete(selection);
       if (call.operation === SKIP_NAMED.id) return this.#named.skip(selection, last as string, principal);
       return this.#named.create(selection, last as WhenFull | null);
     };
-    const body = (bound: BoundOperation): Outcome => ({ kind: 'value', value: codec.encode(change(bound)) });
-    return commands.runWith(body, call, session, principal);
+    const position = commands.nextPosition(session, principal);
+    let outcome: Outcome;
+    try {
+      outcome = { kind: 'value', value: codec.encode(change(dispatcher.resolve('cmd', call))) };
+    } catch (thrown) {
+      outcome = toErrorOutcome(codec, thrown);
+    }
+    options.onCommand?.(call, position, outcome);
+    return outcome;
   }
 
   check<Checked extends Call>(call: Checked, context: CheckContext): Checked {

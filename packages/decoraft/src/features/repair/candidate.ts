@@ -44,7 +44,7 @@ import {
 } from './image.js';
 import { type ClassOfMachine, LinkedKeys, listLinkedMachines } from './linked-keys.js';
 import { listEffects, NO_EFFECTS, type Output, Shadow } from './shadow.js';
-import type { InstanceChange } from '../../toolkit/state-machine/transaction/changes.js';
+import type { InstanceChange } from '../../toolkit/state-machine/transaction/command.js';
 import type { RepairProposal } from './records.js';
 
 /** The most differing results and messages of one key that are kept. Further ones are only counted. */
@@ -306,7 +306,7 @@ export class Candidate {
     const key = actual.entities.stores.has(call.machine) ? (command.args[0] as string) : undefined;
     const tracked = this.#find({ machine: call.machine, key });
     if (tracked?.part !== actual || !holds(actual, tracked)) return;
-    const sent = this.#change?.position === position ? this.#takeChange(tracked) : NO_EFFECTS;
+    const sent = this.#change?.command === position ? this.#takeChange(tracked) : NO_EFFECTS;
     if (!this.#options.releases) {
       tracked.keepsTimers ||= position.cause === 'timer';
       return;
@@ -377,17 +377,17 @@ export class Candidate {
     const tracked = this.#find(address);
     if (!tracked) {
       this.#change = undefined;
-      return this.#link(actual, address, listEffects(change.changes));
+      return this.#link(actual, address, listEffects(change.command));
     }
     const effects = this.#takeChange(tracked);
-    const { invocation, position } = change;
+    const { command } = change;
     if (!this.#options.releases) return;
-    const { cause, index, session } = position;
+    const { cause, index, session } = command;
     const sessions = findHeader(this.#shadow.replica, tracked)?.sessions;
     const isSessionEnd = cause === 'session-end' && session !== undefined;
     const isUnknown = isSessionEnd && sessions?.includes(session) === false;
-    const own = isUnknown ? undefined : this.#shadow.repeat(invocation, position);
-    const place = { index, command: { name: invocation.method.where, args: [] } };
+    const own = isUnknown ? undefined : this.#shadow.repeat(command);
+    const place = { index, command: { name: command.method, args: [] } };
     this.#compareEffects(tracked, place, effects, own);
     // Such as an operator's edit of a damaged value, which a repair must not undo unasked.
     if (own?.outcome.kind === 'error' && !isSessionEnd) {
@@ -472,7 +472,7 @@ export class Candidate {
 
   #takeChange(tracked: Tracked): Omit<Output, 'outcome'> {
     const change = this.#change!;
-    const effects = listEffects(change.changes);
+    const effects = listEffects(change.command);
     this.#change = undefined;
     tracked.exists = !change.isDestroyed;
     this.#link(tracked.part, tracked, effects);

@@ -16,7 +16,6 @@ import {
 import { entities, isEntities } from '../../toolkit/state-machine/api/entities.js';
 import type { StateMachine } from '../../toolkit/state-machine/api/machine.js';
 import { copyFormerNames } from '../../toolkit/state-machine/api/renamed.js';
-import type { Invocation } from '../../toolkit/state-machine/replica/execution/invocation.js';
 import type { CommandPosition } from '../../toolkit/state-machine/replica/common/position.js';
 import { toErrorOutcome } from '../../toolkit/state-machine/replica/common/entry-result.js';
 import {
@@ -46,7 +45,7 @@ import {
   readImage,
   scanOwner,
 } from './image.js';
-import type { Changes } from '../../toolkit/state-machine/transaction/changes.js';
+import type { Command } from '../../toolkit/state-machine/transaction/command.js';
 import { type Entries, NO_ENTRIES } from '../../toolkit/state-machine/replica/common/stored-entries.js';
 
 /** The effects of a command outside of its key, apart from events. */
@@ -58,7 +57,7 @@ export interface Output {
 }
 
 /** Returns the effects of a command that has succeeded. */
-export function listEffects({ instances }: Changes): Omit<Output, 'outcome'> {
+export function listEffects({ instances }: Command): Omit<Output, 'outcome'> {
   return {
     messages: instances.flatMap(({ timers }) => timers.messages),
     nested: instances.slice(1).map(({ machine: { id, key } }) => ({ machine: id, key })),
@@ -149,17 +148,21 @@ export class Shadow {
 
   /** Runs a command with the time, the caller and the random numbers of `position`. */
   run(call: Call, position: CommandPosition): Output {
-    const { dispatcher } = this.replica;
-    return this.#collect(call.machine, position, () =>
-      dispatcher.resolve('cmd', call).toInvocation(call.args),
-    );
+    const { commands, dispatcher } = this.replica;
+    return this.#collect(call.machine, position, (own) => {
+      const bound = dispatcher.resolve('cmd', call);
+      const key = bound.instances.keys && (bound.read(call.args)[0] as string);
+      return commands.execute(bound, own, key, call.args);
+    });
   }
 
   /** Like {@link run}, for a change that is not a command, such as `sessionEnded()`. */
-  repeat({ args, key, method }: Invocation, position: CommandPosition): Output {
-    const { edit, machine, name, run, where } = method;
+  repeat(command: Command): Output {
+    const { edit, machine, name, run, where } = command.operation;
     const repeated = { machine: this.getMachine(machine.id), name, where, edit, run, observer: undefined };
-    return this.#collect(machine.id, position, () => ({ method: repeated, key, args }));
+    return this.#collect(machine.id, command, (own) =>
+      this.replica.commands.execute(repeated, own, command.key, command.args),
+    );
   }
 
   /** Returns the timers that are due, the earliest first. */
@@ -208,7 +211,11 @@ export class Shadow {
     if (key !== undefined) this.replica.entities.stores.get(machine)!.forgetSession(key, { id });
   }
 
-  #collect(machine: MachineId, position: CommandPosition, getInvocation: () => Invocation): Output {
+  #collect(
+    machine: MachineId,
+    position: CommandPosition,
+    execute: (own: CommandPosition) => Uint8Array,
+  ): Output {
     const { codec, commands, effects } = this.replica;
     let output = NO_EFFECTS;
     commands.afterChange = (change) => void (output = listEffects(change));
@@ -217,7 +224,7 @@ export class Shadow {
     try {
       const failure = this.#failures.get(machine);
       if (failure !== undefined) throw new DecoraftError('Internal', failure);
-      const result = commands.execute(getInvocation(), { ...position, principal, ordinals: { next: 0 } });
+      const result = execute({ ...position, principal, ordinals: { next: 0 } });
       return { outcome: { kind: 'value', value: result }, ...output };
     } catch (thrown) {
       return { outcome: toErrorOutcome(codec, thrown), ...NO_EFFECTS };

@@ -1,14 +1,11 @@
-import { type CallPosition, DecoraftError, noopLogger } from '../../toolkit/base/index.js';
-import { type DigestCheck, runDecided, Settlement } from '../../toolkit/host/index.js';
-import { describeFault } from '../../toolkit/protocol/index.js';
+import { beginRun, type CallPosition, DecoraftError, noopLogger } from '../../toolkit/base/index.js';
+import { type DigestCheck, endDecided, Settlement } from '../../toolkit/host/index.js';
 import type { Entry } from '../../toolkit/raft/index.js';
 import { openProcessSandbox } from '../../toolkit/sandbox/index.js';
 import {
-  CallFailed,
   type CallSupervisor,
-  type Finished,
-  type LoggedResult,
-  runAlone,
+  type Decision,
+  LocalSupervisor,
   type UserCall,
 } from '../../toolkit/state-machine/index.js';
 import type { Chain } from './history.js';
@@ -24,10 +21,12 @@ const LARGE_LIMIT_MS = 100_000;
 export class ReadAhead implements CallSupervisor {
   /** The reason why a call was suspended. */
   failure: unknown;
-  readonly runLocal = runAlone;
   readonly #chain: Chain;
   readonly #check: DigestCheck | undefined;
   readonly #settlement = new Settlement();
+  readonly #local = new LocalSupervisor();
+  /** Ends the run of the current call. */
+  #end = (): Decision => this.#local.end();
 
   /** @param check Receives the digests, which also follow their calls. */
   constructor(chain: Chain, check: DigestCheck | undefined) {
@@ -54,47 +53,41 @@ export class ReadAhead implements CallSupervisor {
     yield waiting;
   }
 
-  runLogged<Value>(call: UserCall, position: CallPosition, body: () => Value): LoggedResult<Value> {
-    const settlement = this.#settlement;
-    const verdict = settlement.findVerdict(position, call);
-    if (verdict) return { kind: 'failed', verdict };
-    try {
-      return settlement.isDecided(position)
-        ? runDecided(call, position, body)
-        : this.#runLimited(call, position, body);
-    } catch (thrown) {
-      this.failure = thrown;
-      return { kind: 'suspended' };
+  begin(call: UserCall, position: CallPosition | undefined): Decision {
+    if (!position) {
+      this.#end = () => this.#local.end();
+      return this.#local.begin(call);
     }
+    const verdict = this.#settlement.findVerdict(position, call);
+    if (verdict) return { kind: 'verdict', verdict };
+    if (this.#settlement.isDecided(position)) {
+      this.#end = () => endDecided(call, position);
+      return beginRun();
+    }
+    const { group } = this.#chain;
+    const limited = createLocalSupervisor(group, (problem) => {
+      throw new DecoraftError(
+        'ResourceExhausted',
+        `the history of group ${group} ends before the cluster had decided entry ${position.index}; select the state ` +
+          `before it with --group ${group} --before ${position.index}. ${problem}`,
+      );
+    });
+    this.#end = () => limited.end();
+    return limited.begin(call);
   }
 
-  #runLimited<Value>(call: UserCall, position: CallPosition, body: () => Value): LoggedResult<Value> {
-    const { group } = this.#chain;
-    const sandbox = openProcessSandbox({ group, directory: undefined, logger: noopLogger });
-    const isLarge = call.isLarge === true;
-    const result = sandbox.run(
-      { call, position, isLarge, isSuspect: true, limitMs: isLarge ? LARGE_LIMIT_MS : LIMIT_MS },
-      body,
-    );
-    if (result.kind !== 'fault') return result;
-    throw new DecoraftError(
-      'ResourceExhausted',
-      `the history of group ${group} ends before the cluster had decided entry ${position.index}; select the state ` +
-        `before it with --group ${group} --before ${position.index}. ${describeFault(call.method, result.fault)}`,
-    );
+  end(): Decision {
+    try {
+      return this.#end();
+    } catch (thrown) {
+      this.failure = thrown;
+      return { kind: 'wait' };
+    }
   }
 }
 
 /** For calls that no cluster has decided: runs each within the limits, and fails it after a fault. */
-export function createLocalSupervisor(group: string, onFault?: (problem: string) => void): CallSupervisor {
+export function createLocalSupervisor(group: string, onFault?: (problem: string) => void): LocalSupervisor {
   const sandbox = openProcessSandbox({ group, directory: undefined, logger: noopLogger });
-  const runLocal = <Value>(call: UserCall, body: () => Value): Finished<Value> => {
-    const isLarge = call.isLarge === true;
-    const limitMs = isLarge ? LARGE_LIMIT_MS : LIMIT_MS;
-    const result = sandbox.run({ call, position: undefined, isLarge, isSuspect: true, limitMs }, body);
-    if (result.kind !== 'fault') return result;
-    onFault?.(describeFault(call.method, result.fault));
-    return { kind: 'threw', thrown: new CallFailed(call.method, result.fault) };
-  };
-  return { runLocal, runLogged: (call, _position, body) => runLocal(call, body) };
+  return new LocalSupervisor(sandbox, ({ isLarge }) => (isLarge ? LARGE_LIMIT_MS : LIMIT_MS), onFault);
 }

@@ -54,10 +54,16 @@ export interface Fault {
   readonly hasEndedProcess?: boolean;
 }
 
-export type RunResult<Value> =
-  | { readonly kind: 'returned'; readonly value: Value }
-  | { readonly kind: 'threw'; readonly thrown: unknown }
+/** The state of a call in a sandbox. */
+export type RunState =
+  /** The limits are set. Run the call, perhaps again, and then call {@link Sandbox.end}. */
+  | { readonly kind: 'run' }
+  /** The last run has returned or thrown, without a fault. */
+  | { readonly kind: 'done' }
   | { readonly kind: 'fault'; readonly fault: Fault };
+
+export const RUN = { kind: 'run' } as const;
+export const DONE = { kind: 'done' } as const;
 
 /** The entries from `first` to `last`, both included. Empty if `first` is the greater one. */
 export interface EntryRange {
@@ -114,12 +120,16 @@ export interface Sandbox {
   /** Releases the files. The next process has no record of {@link setUnreached}, or one that is true. Never throws. */
   close?(): void;
   /**
-   * Runs `body` through {@link detectFault}, perhaps several times. `body` must leave no trace after a fault. The sandbox
-   * ends the process if it cannot stop the call otherwise.
+   * Sets the limits of a call, with {@link beginRun}. A run must leave no trace after a fault. The sandbox ends the
+   * process if it cannot stop the run otherwise.
+   */
+  begin(run: LimitedRun): RunState;
+  /**
+   * Must follow each run, whether that has returned or thrown.
    *
    * @throws If it cannot remove the record of a call that has finished. The outcome must then stay in this process.
    */
-  run<Value>(run: LimitedRun, body: () => Value): RunResult<Value>;
+  end(): RunState;
 }
 
 export type OpenSandbox = (options: {
@@ -148,7 +158,7 @@ const NO_SIGNAL = /* @__PURE__ */ new Int32Array(1);
 /** Only limits the depth of a run. */
 export const NEVER_INTERRUPTS: Interrupter = { signal: NO_SIGNAL, enter: (code) => code() };
 
-/** Whether {@link detectFault} is running. */
+/** True from {@link beginRun} to {@link endRun}. */
 let isDetecting = false;
 /** Set while a run has limits, and is outside of the user's code. */
 let interrupter: Interrupter | undefined;
@@ -156,27 +166,30 @@ let interrupter: Interrupter | undefined;
 let runLimits: Interrupter | undefined;
 
 /**
- * Runs a call once, and separates faults from its own errors. A run that was stopped counts as out of time.
+ * Begins to separate the faults of a run from its own errors.
  *
  * @param limits Without them, only the JavaScript engine can cause a fault.
  */
-export function detectFault<Value>(body: () => Value, limits?: Interrupter): RunResult<Value> {
-  let result: RunResult<Value>;
+export function beginRun(limits?: Interrupter): typeof RUN {
   isDetecting = true;
   callGuard.depth = 0;
   callGuard.fault = undefined;
   runLimits = limits;
   setLimits(limits);
-  try {
-    result = { kind: 'returned', value: body() };
-  } catch (thrown) {
-    result = { kind: 'threw', thrown };
-  }
+  return RUN;
+}
+
+/** Must follow the run. One that was stopped counts as out of time. */
+export function endRun(): Exclude<RunState, typeof RUN> {
+  const error = callGuard.fault;
   isDetecting = false;
   runLimits = undefined;
   callGuard.onGenerator = undefined;
+  callGuard.fault = undefined;
   setLimits(undefined);
-  return takeFault() ?? result;
+  if (!error) return DONE;
+  const cause = findLackingResource(error) ?? 'time';
+  return { kind: 'fault', fault: { cause, limitMs: 0, stack: error.stack ?? '' } };
 }
 
 function setLimits(limits: Interrupter | undefined): void {
@@ -185,31 +198,19 @@ function setLimits(limits: Interrupter | undefined): void {
   callGuard.maxDepth = limits ? MAX_CALL_DEPTH : UNLIMITED_DEPTH;
 }
 
-function takeFault(): RunResult<never> | undefined {
-  const error = callGuard.fault;
-  if (!error) return undefined;
-  callGuard.fault = undefined;
-  const cause = findLackingResource(error) ?? 'time';
-  return { kind: 'fault', fault: { cause, limitMs: 0, stack: error.stack ?? '' } };
+/**
+ * Like {@link runUserCode}, for code of Decoraft that reads a value of the user, and so runs its getters. The time counts
+ * towards the limit, but only an exception ends `read`: an encoder must be able to clean up.
+ */
+export function readUserValue<Result>(read: () => Result): Result {
+  return runUserCode(read, false);
 }
 
 /**
  * Calls code of the user, and throws if that has had a fault, even one that it has caught. A sandbox may end `code` at
  * any statement, and then skips its `finally` blocks. So the caller must be the one that cleans up.
  */
-export function runUserCode<Result>(code: () => Result): Result {
-  return enterUserCode(code, true);
-}
-
-/**
- * Like {@link runUserCode}, for code of Decoraft that reads a value of the user, and so runs its getters. The time counts
- * towards the limit, but only an exception ends `read`: an encoder must be able to clean up.
- */
-export function readUserValue<Result>(read: () => Result): Result {
-  return enterUserCode(read, false);
-}
-
-function enterUserCode<Result>(code: () => Result, mayTerminate: boolean): Result {
+export function runUserCode<Result>(code: () => Result, mayTerminate = true): Result {
   const outermost = interrupter;
   rethrowFault();
   interrupter = undefined;
@@ -238,13 +239,14 @@ export function rethrowFault(thrown?: unknown): void {
   if (callGuard.fault) throw callGuard.fault;
 }
 
-/** Opens a sandbox that only limits the stack and keeps no records: for nodes whose time is virtual. */
-export const openUntimedSandbox: OpenSandbox = () => ({
+/** Only limits the stack, and keeps no records: for nodes whose time is virtual. */
+export const UNTIMED_SANDBOX: Sandbox = {
   records: [],
   keep() {},
   setTerms() {},
-  run: (_run, body) => detectFault(body, NEVER_INTERRUPTS),
-});
+  begin: () => beginRun(NEVER_INTERRUPTS),
+  end: endRun,
+};
 
 /** Runs work for which the running call is not to blame, such as loading a release. It must be safe to end halfway. */
 export function withoutTimeLimit<Result>(work: () => Result): Result {

@@ -108,6 +108,6 @@ export { collectFaults, findAwaitedCall } from './services/fault-service.js';
 export { DiskSpace, Volume } from './duties/disk-space.js';
 export type { SpaceUsage } from './duties/space-quota.js';
 export { assertCanReplay } from './members/replay-check.js';
-export { runDecided } from './containment/containment.js';
+export { endDecided } from './containment/containment.js';
 export { DigestCheck } from './verification/digest-check.js';
 export { Settlement } from './containment/settlement.js';

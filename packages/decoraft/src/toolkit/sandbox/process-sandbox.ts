@@ -1,15 +1,16 @@
 import { type Context, createContext, Script } from 'node:vm';
 import {
+  beginRun,
   callGuard,
   type CallRecord,
-  detectFault,
+  endRun,
   type EntryRange,
   getErrorMessage,
   type Interrupter,
   type LimitedRun,
   type Logger,
   type OpenSandbox,
-  type RunResult,
+  type RunState,
   type Sandbox,
 } from '../base/index.js';
 import { canOpen } from '../descriptors/index.js';
@@ -44,6 +45,8 @@ class ProcessSandbox implements Sandbox {
   readonly #options: ProcessSandboxOptions;
   /** A {@link WatchedGroup} as JSON. */
   #group = '';
+  /** The multiple of the usual timeout that the current try has. */
+  #stretch = 1;
 
   constructor(options: ProcessSandboxOptions) {
     this.#options = options;
@@ -84,27 +87,35 @@ class ProcessSandbox implements Sandbox {
     this.#group = JSON.stringify({ name, path: files?.runningPath, terms } satisfies WatchedGroup);
   }
 
-  run<Value>(requested: LimitedRun, body: () => Value): RunResult<Value> {
+  begin(requested: LimitedRun): RunState {
+    const isOverBudget = requested.isSuspect && !this.#options.runner.budget.takeSuspect(performance.now());
+    return this.#beginTry(isOverBudget ? { ...requested, isSuspect: false } : requested, 1);
+  }
+
+  #beginTry(run: LimitedRun, stretch: number): RunState {
     const { files, runner } = this.#options;
-    const { budget, watchdog } = runner;
-    const isOverBudget = requested.isSuspect && !budget.takeSuspect(performance.now());
-    const run = isOverBudget ? { ...requested, isSuspect: false } : requested;
+    this.#stretch = stretch;
+    if (run.isSuspect) files?.markRunning(createCrashRecord(run));
+    runner.watchdog.begin(this.#group, run);
+    return runner.begin(run, getTimeoutMs(run.limitMs, stretch));
+  }
+
+  end(): RunState {
+    const { files, runner } = this.#options;
+    const { watchdog } = runner;
+    const run = runner.run!;
     const { isSuspect, limitMs } = run;
-    for (let stretch = 1; ;) {
-      if (isSuspect) files?.markRunning(createCrashRecord(run));
-      watchdog.begin(this.#group, run);
-      const result = runner.run(run, getTimeoutMs(limitMs, stretch), body);
-      const { fault: exceeded, hasFile } = watchdog.end();
-      if (isSuspect || hasFile) files?.removeRunning();
-      if (result.kind !== 'fault') return result;
-      if (exceeded)
-        return { kind: 'fault', fault: { ...exceeded, stack: exceeded.stack || result.fault.stack } };
-      // Only the timeout has ended the call, so it has not had the CPU for as long as its limit.
-      const getsAnotherTry =
-        result.fault.cause === 'time' && stretch < (watchdog.isRunning ? MAX_STRETCH : 2);
-      if (!getsAnotherTry) return { kind: 'fault', fault: { ...result.fault, limitMs } };
-      stretch = getNextStretch(stretch, limitMs, watchdog.usedMs);
-    }
+    const state = runner.end();
+    const { fault: exceeded, hasFile } = watchdog.end();
+    if (isSuspect || hasFile) files?.removeRunning();
+    if (state.kind !== 'fault') return state;
+    if (exceeded)
+      return { kind: 'fault', fault: { ...exceeded, stack: exceeded.stack || state.fault.stack } };
+    // Only the timeout has ended the call, so it has not had the CPU for as long as its limit.
+    const getsAnotherTry =
+      state.fault.cause === 'time' && this.#stretch < (watchdog.isRunning ? MAX_STRETCH : 2);
+    if (!getsAnotherTry) return { kind: 'fault', fault: { ...state.fault, limitMs } };
+    return this.#beginTry(run, getNextStretch(this.#stretch, limitMs, watchdog.usedMs));
   }
 }
 
@@ -115,7 +126,8 @@ class Runner implements Interrupter {
   readonly budget = new TimeoutBudget();
   readonly #script = new Script('code()');
   readonly #context: Context = createContext({ code: undefined });
-  #run: LimitedRun | undefined;
+  /** Set from {@link begin} to {@link end}. */
+  run: LimitedRun | undefined;
   #timeoutMs = 0;
   #timeoutsLeft = 0;
   #entryCount = 0;
@@ -125,19 +137,23 @@ class Runner implements Interrupter {
     this.signal = watchdog.signal;
   }
 
-  run<Value>(run: LimitedRun, timeoutMs: number, body: () => Value): RunResult<Value> {
+  begin(run: LimitedRun, timeoutMs: number): RunState {
     const { call, isRepeat, isSuspect } = run;
     const hasTimeout = isSuspect || (!isRepeat && this.budget.take(call.method, performance.now()));
-    this.#run = run;
+    this.run = run;
     this.#timeoutMs = timeoutMs;
     const allowed = isSuspect ? Infinity : MAX_TIMEOUTS_PER_CALL;
     this.#timeoutsLeft = hasTimeout ? allowed : 0;
     this.#entryCount = 0;
-    const result = detectFault(body, this);
+    return beginRun(this);
+  }
+
+  end(): RunState {
     // Timeouts would protect only a small part of such a call, so it counts like a busy method.
     const unprotected = this.#entryCount - MAX_TIMEOUTS_PER_CALL;
-    if (unprotected > 0) this.budget.take(call.method, performance.now(), unprotected);
-    return result;
+    if (unprotected > 0) this.budget.take(this.run!.call.method, performance.now(), unprotected);
+    this.run = undefined;
+    return endRun();
   }
 
   enter<Result>(code: () => Result, mayTerminate: boolean): Result {
@@ -145,7 +161,7 @@ class Runner implements Interrupter {
     const isTimeoutDue =
       mayTerminate &&
       this.#timeoutsLeft > 0 &&
-      this.budget.hasTime(this.#run!, performance.now()) &&
+      this.budget.hasTime(this.run!, performance.now()) &&
       !isDebuggerOpen();
     // Node.js aborts the process if a timeout finds no descriptors. The watchdog still limits the call.
     const hasTimeout = isTimeoutDue && canOpen(TIMEOUT_DESCRIPTORS);
@@ -187,7 +203,7 @@ class Runner implements Interrupter {
     }
     this.#context['code'] = undefined;
     const endMs = performance.now();
-    if (this.#run) this.budget.charge(this.#run, endMs, Math.max(0, endMs - startMs - codeMs));
+    if (this.run) this.budget.charge(this.run, endMs, Math.max(0, endMs - startMs - codeMs));
     return finish ? finish() : callGuard.stop();
   }
 }

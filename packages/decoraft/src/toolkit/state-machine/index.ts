@@ -25,7 +25,7 @@
  *   - `messages/` keeps messages and due timers until they have run, from `messages.ts`. `group-ledger.ts` paces
  *     them for each user, and limits what the user keeps.
  * - `store/`: all that stays on disk: entities, tables and their indexes.
- * - `transaction/`: runs one command, and stores its `Changes`. Start with `transaction.ts`. `nested-calls.ts` lets a
+ * - `transaction/`: runs one `Command`, and stores its changes. Start with `pipeline.ts`. `nested-calls.ts` lets a
  *   call reach other entities, and `builtin.ts` runs Decoraft's own machines.
  * - The rest of `replica/` joins all of those. Start with `replica-core.ts`, which applies entries.
  *   - `calls/` checks calls, and runs commands and queries, from `run-command.ts`.
@@ -101,7 +101,7 @@ export {
   StateMachine,
   type ValueCodec,
 } from './api/machine.js';
-export type { InstanceChange } from './transaction/changes.js';
+export type { InstanceChange } from './transaction/command.js';
 export {
   type DeepReadonly,
   type ReadonlyElement,
@@ -118,7 +118,7 @@ export {
 export { copyGraph } from './fields/object-graph.js';
 export { findRealm, instantiate, runPure } from './realm/realm.js';
 export { decodeCall } from './replica/machines/decode-call.js';
-export type { CommandObserver, RunKind } from './replica/execution/invocation.js';
+export type { CommandObserver, RunKind } from './replica/execution/command-method.js';
 export {
   type CallTable,
   getHostedOperations,
@@ -206,9 +206,9 @@ export { getUser } from '../base/index.js';
 export {
   CallFailed,
   type CallSupervisor,
-  type Finished,
-  type LoggedResult,
-  runAlone,
+  type Decision,
+  type Failure,
+  LocalSupervisor,
   type UserCall,
 } from './replica/execution/user-calls.js';
 export { type Bug, readStack, shareStack } from './fields/bugs.js';

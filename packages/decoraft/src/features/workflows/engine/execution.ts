@@ -52,13 +52,13 @@ export class Execution {
 
   /** @throws DecoraftError `SchemaMismatch` if this build lacks the code of the run. */
   constructor(parts: RunParts, signals: SignalRecord) {
-    const { command, journal } = parts;
-    const { codec, pins } = command.group;
-    const { id, instance, key = '' } = command.machine;
+    const { change, journal } = parts;
+    const { codec, pins } = change.group;
+    const { id, instance, key = '' } = change.machine;
     this.#parts = parts;
     this.#entity = instance;
     this.#signals = signals;
-    this.#nowMs = command.position.time;
+    this.#nowMs = change.command.time;
     this.#playback =
       takePlayback(instance, journal) ??
       new Playback(journal, { type: pins.load(id, RUN_PART, journal), id: key, codec });
@@ -67,7 +67,7 @@ export class Execution {
 
   /** @throws DecoraftError If the group has no room for a step. */
   advance(): Progress {
-    const { command, journal } = this.#parts;
+    const { change, journal } = this.#parts;
     const playback = this.#playback;
     for (const number of journal.changed.splice(0)) playback.waits.delete(getStep(journal, number).path);
     playback.catchUp(journal);
@@ -76,12 +76,12 @@ export class Execution {
       while (!progress) {
         // Before the new steps begin, because a child inherits the owner.
         const owner = playback.readChecked(({ declaredOwner }) => declaredOwner);
-        if (owner !== undefined) command.declareOwner(owner);
+        if (owner !== undefined) change.declareOwner(owner);
         progress = this.#findEnd() ?? this.#takeTurn();
       }
       if (!playback.pass.replay.isUndoing) this.#publishFields();
       if (progress.kind === 'waiting') {
-        const { index, ordinal } = command.position;
+        const { index, ordinal } = change.command;
         journal.revision = `${journal.uuid} ${index} ${ordinal}`;
         keepPlayback(this.#entity, playback, journal.revision);
       }
@@ -106,7 +106,7 @@ export class Execution {
     if (end.kind === 'threw') return end;
     if (end.kind === 'returned')
       return { kind: 'returned', value: this.#copy(end.value, 'the result of run') };
-    return { kind: 'continue', args: this.#parts.command.group.codec.decode(end.args) as unknown[] };
+    return { kind: 'continue', args: this.#parts.change.group.codec.decode(end.args) as unknown[] };
   }
 
   /** Begins the new steps, and acts on one trigger. Returns `undefined` if another turn must follow. */
@@ -184,9 +184,9 @@ export class Execution {
   }
 
   #toPause(halt: Halt): Pause {
-    const { codec, command } = this.#parts;
+    const { codec, change } = this.#parts;
     if (halt.kind === 'bug') {
-      reportBug(command.machine, 'run', halt.error);
+      reportBug(change.machine, 'run', halt.error);
       return { reason: describeBug(halt.error) };
     }
     const { path, request } = halt.step;
@@ -209,7 +209,7 @@ export class Execution {
 
   /** @throws Mistake If the value is too large, or is not data. */
   #copy<Value>(value: Value, description: string): Value {
-    return this.#parts.command.group.codec.decode(
+    return this.#parts.change.group.codec.decode(
       this.#playback.pass.steps.encode(value, description),
     ) as Value;
   }

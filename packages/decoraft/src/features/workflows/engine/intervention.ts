@@ -70,7 +70,7 @@ export class Intervention {
   }
 
   get #nowMs(): number {
-    return this.#run.command.position.time;
+    return this.#run.change.command.time;
   }
 
   #assertOpen(): void {
@@ -139,7 +139,7 @@ export class Intervention {
 
   #moveToActiveCode({ ignoresArguments = false }: RunActionOptions): void {
     const journal = this.#journal;
-    const { group, machine } = this.#run.command;
+    const { group, machine } = this.#run.change;
     Object.assign(journal, group.pins.pin(machine.id, RUN_PART));
     // The new code need not request a step that has had no effect, such as the call of a misspelt machine.
     for (const step of journal.steps) if (step.block === 'refused') step.isDiscarded = true;
@@ -152,7 +152,7 @@ export class Intervention {
 
   #replay(comparesArguments: boolean): Pass {
     const journal = this.#journal;
-    const { group, machine } = this.#run.command;
+    const { group, machine } = this.#run.change;
     const { id, key = '' } = machine;
     const type = group.pins.load(id, RUN_PART, journal);
     const { pass } = new Playback(journal, { type, id: key, codec: group.codec, comparesArguments });

@@ -16,7 +16,7 @@ import {
 } from '../../../toolkit/state-machine/replica/execution/replies.js';
 import { getSemantics, type Semantics } from '../../../toolkit/state-machine/semantics/versions.js';
 import type { Encoded, Journal, ParentStep, StepOutcome } from './journal.js';
-import type { InstanceChange } from '../../../toolkit/state-machine/transaction/changes.js';
+import type { InstanceChange } from '../../../toolkit/state-machine/transaction/command.js';
 
 interface JournalRecord {
   readonly journal: Journal | undefined;
@@ -24,18 +24,18 @@ interface JournalRecord {
 
 /** Encodes the values of a run. An instance belongs to one command, and must not outlive it. */
 export class JournalCodec {
-  readonly #command: InstanceChange;
+  readonly #change: InstanceChange;
   readonly #record: JournalRecord;
 
-  constructor(command: InstanceChange, record: JournalRecord) {
-    this.#command = command;
+  constructor(change: InstanceChange, record: JournalRecord) {
+    this.#change = change;
     this.#record = record;
   }
 
   /** A run keeps the limits of its journal. Under a lower limit, it could never pass on a value that it has accepted. */
   get #semantics(): Semantics {
     const { journal } = this.#record;
-    return journal ? getSemantics(journal.semanticsVersion) : this.#command.position.semantics;
+    return journal ? getSemantics(journal.semanticsVersion) : this.#change.command.semantics;
   }
 
   /**
@@ -43,7 +43,7 @@ export class JournalCodec {
    * @throws DecoraftError `InvalidArgument` if the value is too large, or is not data.
    */
   encode(value: unknown, description: string): Encoded {
-    return bytesToKey(checkReplySize(this.#command.group.codec.encode(value), description, this.#semantics));
+    return bytesToKey(checkReplySize(this.#change.group.codec.encode(value), description, this.#semantics));
   }
 
   /** Returns the outcome of a step that returns `value`. Throws like {@link encode}. */
@@ -80,7 +80,7 @@ export class JournalCodec {
    * timeout of its own call, and repeat that call.
    */
   toRunError(thrown: unknown): RunError {
-    const { group, machine } = this.#command;
+    const { group, machine } = this.#change;
     const where = `${machine.name}.run`;
     const code = thrown instanceof DecoraftError ? thrown.code : undefined;
     if (code === 'Cancelled') return { code, message: getErrorMessageWithoutCode(thrown) };

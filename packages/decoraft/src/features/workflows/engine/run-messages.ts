@@ -2,6 +2,7 @@
 import { hasCode, keyToBytes, type LoggedPrincipal } from '../../../toolkit/base/index.js';
 import { ADVANCE, RESUME, STOP } from '../../../toolkit/protocol/index.js';
 import type { RequestedTimer } from '../../../toolkit/state-machine/api/machine.js';
+import { isTransient } from '../../../toolkit/state-machine/replica/execution/obstacles.js';
 import {
   getTarget,
   type Journal,
@@ -11,17 +12,17 @@ import {
   type StepTicket,
 } from './journal.js';
 import type { MachineRequest } from './steps.js';
-import type { InstanceChange } from '../../../toolkit/state-machine/transaction/changes.js';
+import type { InstanceChange } from '../../../toolkit/state-machine/transaction/command.js';
 
 /** An instance belongs to one command, and must not outlive it. */
 export class RunMessages {
-  readonly #command: InstanceChange;
+  readonly #change: InstanceChange;
   readonly #journal: Journal;
   readonly #onBehalfOf: LoggedPrincipal | undefined;
 
   /** @param onBehalfOf The principal of the messages. `undefined` makes them new work of the command's caller. */
-  constructor(command: InstanceChange, journal: Journal, onBehalfOf: LoggedPrincipal | undefined) {
-    this.#command = command;
+  constructor(change: InstanceChange, journal: Journal, onBehalfOf: LoggedPrincipal | undefined) {
+    this.#change = change;
     this.#journal = journal;
     this.#onBehalfOf = onBehalfOf;
   }
@@ -38,7 +39,7 @@ export class RunMessages {
    * @throws DecoraftError For an unknown machine or command, and for an invalid key or argument.
    */
   sendStep(step: number, request: MachineRequest, key: string | undefined, childSeed?: string): void {
-    const { group, machine } = this.#command;
+    const { group, machine } = this.#change;
     const { args, firstName, method, target } = request;
     const child = childSeed === undefined ? undefined : { parent: machine.name, seed: childSeed };
     const ticket: StepTicket = { uuid: this.#journal.uuid, step, ...(child && { child }) };
@@ -53,7 +54,7 @@ export class RunMessages {
 
   /** Makes the code run in a command of its own. If that command fails, its error comes back to `$resume`. */
   sendAdvance(): void {
-    const { key, name } = this.#command.machine;
+    const { key, name } = this.#change.machine;
     const ticket: StepTicket = { uuid: this.#journal.uuid };
     this.#send({
       method: ADVANCE,
@@ -76,13 +77,13 @@ export class RunMessages {
       this.#send({ method, args, to: { machine, key, firstName: method } });
     } catch (thrown) {
       // An operator may have removed the other workflow. That must not keep this run from ending.
-      if (!hasCode(thrown, 'NotFound') || this.#command.obstacles.isTransient(thrown)) throw thrown;
+      if (!hasCode(thrown, 'NotFound') || isTransient(this.#change.command, thrown)) throw thrown;
     }
   }
 
   #send(message: Omit<RequestedTimer, 'delayMs'>): void {
-    const { position, timers } = this.#command;
-    timers.schedule(position.time, {
+    const { command, timers } = this.#change;
+    timers.schedule(command.time, {
       delayMs: 0,
       continuesCall: true,
       onBehalfOf: this.#onBehalfOf,
@@ -92,11 +93,8 @@ export class RunMessages {
 }
 
 /** Returns the parent that has sent the running `start`, with the seed that it has chosen for the child. */
-export function readParent({
-  group,
-  position,
-}: InstanceChange): Pick<Journal, 'parent' | 'seed'> | undefined {
-  const reply = position.message?.reply;
+export function readParent({ group, command }: InstanceChange): Pick<Journal, 'parent' | 'seed'> | undefined {
+  const reply = command.message?.reply;
   if (!reply) return undefined;
   const [id, { child, step, uuid }] = group.codec.decode(reply.args) as [string, StepTicket];
   return (

@@ -9,7 +9,7 @@
 import type { LoggedPrincipal } from '../../../toolkit/base/index.js';
 import { RESUME, type TimerId } from '../../../toolkit/protocol/index.js';
 import type { RequestedTimer } from '../../../toolkit/state-machine/api/machine.js';
-import type { InstanceChange } from '../../../toolkit/state-machine/transaction/changes.js';
+import type { InstanceChange } from '../../../toolkit/state-machine/transaction/command.js';
 
 /** The longest delay of the timer of a running run. It applies if no step is due earlier. */
 const MAX_WAKE_DELAY_MS = 365 * 86_400_000;
@@ -22,14 +22,14 @@ export interface TimerRecord {
 
 /** Sets and cancels the timer of a run. An instance belongs to one command, and must not outlive it. */
 export class RunTimer {
-  readonly #command: InstanceChange;
+  readonly #change: InstanceChange;
   readonly #record: TimerRecord;
   readonly #nowMs: number;
 
-  constructor(command: InstanceChange, record: TimerRecord) {
-    this.#command = command;
+  constructor(change: InstanceChange, record: TimerRecord) {
+    this.#change = change;
     this.#record = record;
-    this.#nowMs = command.position.time;
+    this.#nowMs = change.command.time;
   }
 
   get isSet(): boolean {
@@ -61,7 +61,7 @@ export class RunTimer {
 
   cancel(): void {
     const { timer } = this.#record;
-    if (timer) this.#command.timers.cancel(timer.id);
+    if (timer) this.#change.timers.cancel(timer.id);
     this.#record.timer = undefined;
   }
 
@@ -69,7 +69,7 @@ export class RunTimer {
     this.cancel();
     // Rounding down would make the timer fire before the step is due.
     const delayMs = Math.ceil(exactDelayMs);
-    const id = this.#command.timers.schedule(this.#nowMs, {
+    const id = this.#change.timers.schedule(this.#nowMs, {
       delayMs,
       method: RESUME,
       args: [],

@@ -24,7 +24,7 @@ import { readParent, RunMessages } from './run-messages.js';
 import { RunTimer, type TimerRecord } from './run-timer.js';
 import { keepSignal, type SignalRecord } from './signals.js';
 import { recordReply, type StepReply } from './step-replies.js';
-import type { InstanceChange } from '../../../toolkit/state-machine/transaction/changes.js';
+import type { InstanceChange } from '../../../toolkit/state-machine/transaction/command.js';
 
 /** The whole state of a run's entity, apart from the fields of the user's class. */
 export interface RunRecord extends TimerRecord, SignalRecord {
@@ -46,7 +46,7 @@ export function createRunRecord(): RunRecord {
 
 /** The operations on the state of a run. Each command creates its own `Run`. */
 export class Run {
-  readonly command: InstanceChange;
+  readonly change: InstanceChange;
   readonly record: RunRecord;
   readonly codec: JournalCodec;
   readonly #timer: RunTimer;
@@ -55,23 +55,23 @@ export class Run {
   /** The log time of the running command. */
   readonly #nowMs: number;
 
-  constructor(command: InstanceChange, record: RunRecord, retentionMs: number) {
-    this.command = command;
+  constructor(change: InstanceChange, record: RunRecord, retentionMs: number) {
+    this.change = change;
     this.record = record;
-    this.codec = new JournalCodec(command, record);
-    this.#timer = new RunTimer(command, record);
+    this.codec = new JournalCodec(change, record);
+    this.#timer = new RunTimer(change, record);
     this.#retentionMs = retentionMs;
-    this.#nowMs = command.position.time;
+    this.#nowMs = change.command.time;
   }
 
   start(args: readonly unknown[]): void {
-    const { context, position } = this.command;
-    const { parent, seed = context.randomUUID().replaceAll('-', '') } = readParent(this.command) ?? {};
+    const { command, context } = this.change;
+    const { parent, seed = context.randomUUID().replaceAll('-', '') } = readParent(this.change) ?? {};
     if (this.record.journal) return this.#repeatStart(this.record.journal, args, parent);
     // Encoding checks the size.
     this.codec.encode(args, 'the arguments');
-    const { principal: caller } = position;
-    const principal = copyLoggedPrincipal(caller && { ...caller, owner: findCallOwner(position) });
+    const { principal: caller } = command;
+    const principal = copyLoggedPrincipal(caller && { ...caller, owner: findCallOwner(command) });
     const journal = this.#createJournal({ args, principal, seed, parent, continued: undefined }, this.#nowMs);
     // An early signal may have set the timer that removes the entity.
     this.#timer.cancel();
@@ -94,7 +94,7 @@ export class Run {
     if (step === undefined) this.record.isAdvancing = false;
     const journal = this.#findOpenJournal();
     if (journal?.uuid !== uuid) return;
-    const pause = recordReply({ command: this.command, codec: this.codec, journal }, step, reply);
+    const pause = recordReply({ change: this.change, codec: this.codec, journal }, step, reply);
     if (pause) this.pause(journal, pause);
     else this.#requestAdvance(journal);
   }
@@ -104,7 +104,7 @@ export class Run {
     // An operator can retry an older timer that had failed. That call must not remove the entity early.
     if (this.#timer.isInFuture) return;
     const journal = this.#findOpenJournal();
-    if (!journal) return this.command.destroy();
+    if (!journal) return this.change.destroy();
     const retryMs = journal.pause?.retryMs ?? Infinity;
     if (retryMs <= this.#nowMs) return this.resume(journal);
     this.#timer.cancel();
@@ -124,7 +124,7 @@ export class Run {
   /** Keeps the result of a `@signal` method until the workflow receives it. */
   signal(name: string, result: unknown): void {
     const { journal } = this.record;
-    keepSignal(this.record, name, this.codec.encode(result, `the signal ${name}`), this.command.position);
+    keepSignal(this.record, name, this.codec.encode(result, `the signal ${name}`), this.change.command);
     if (journal) this.#requestAdvance(journal);
     else this.#timer.expireAfter(this.#retentionMs);
   }
@@ -133,7 +133,7 @@ export class Run {
   cancel(): boolean {
     const journal = this.#findOpenJournal();
     if (journal && !journal.order.includes('cancel')) {
-      this.command.obstacles.cleanup = 'begins';
+      this.change.command.cleanup = 'begins';
       journal.order.push('cancel');
       this.#requestAdvance(journal);
     }
@@ -144,7 +144,7 @@ export class Run {
   terminate(): boolean {
     const journal = this.#findOpenJournal();
     if (!journal) return false;
-    this.command.obstacles.cleanup = 'begins';
+    this.change.command.cleanup = 'begins';
     for (const step of journal.steps) this.stopChild(journal, step, 'terminate');
     this.#end(journal, { state: 'terminated', ...this.#getTimes(journal), error: { ...TERMINATED } });
     return true;
@@ -161,7 +161,7 @@ export class Run {
     const journal = this.#findOpenJournal();
     if (journal?.parent?.uuid !== parentUuid) return;
     journal.parent.hasCancelled = true;
-    this.command.obstacles.cleanup = 'begins';
+    this.change.command.cleanup = 'begins';
     if (how === 'terminate') return void this.terminate();
     // A parent cancels only once. That must also reach a child which has caught another caller's cancellation.
     journal.order.push('cancel');
@@ -178,8 +178,8 @@ export class Run {
     journal.revision = undefined;
     this.#timer.wakeBy(pause.retryMs ?? Infinity, this.#getStarter(journal));
     if (pause.isByOperator) return;
-    const { key, name: machine } = this.command.machine;
-    this.command.group.effects.addEffects([{ kind: 'run-paused', machine, key, reason: pause.reason }]);
+    const { key, name: machine } = this.change.machine;
+    this.change.group.effects.addEffects([{ kind: 'run-paused', machine, key, reason: pause.reason }]);
   }
 
   /** Continues a run from a new playback. Also replaces its timer and its message, which may have failed. */
@@ -200,10 +200,10 @@ export class Run {
    */
   #findOpenJournal(): Journal | undefined {
     const { journal } = this.record;
-    if (!journal && !this.#timer.isSet) this.command.destroy();
+    if (!journal && !this.#timer.isSet) this.change.destroy();
     // A cancelled run must reach its end, although its user may have no room for the last steps.
-    const { obstacles, position } = this.command;
-    if (position.principal?.quotas && journal?.order.includes('cancel')) obstacles.cleanup ??= 'continues';
+    const { command } = this.change;
+    if (command.principal?.quotas && journal?.order.includes('cancel')) command.cleanup ??= 'continues';
     return journal && !hasEnded(journal.status) ? journal : undefined;
   }
 
@@ -217,10 +217,10 @@ export class Run {
 
   /** @param onBehalfOf The principal of the messages and the timer. `undefined` makes them new work of the caller. */
   #execute(journal: Journal, onBehalfOf: LoggedPrincipal | undefined): void {
-    const { codec, command, record } = this;
-    const messages = new RunMessages(command, journal, onBehalfOf);
-    const progress = new Execution({ command, journal, codec, messages }, record).advance();
-    if (command.newOwner !== undefined) record.owner = command.newOwner;
+    const { codec, change, record } = this;
+    const messages = new RunMessages(change, journal, onBehalfOf);
+    const progress = new Execution({ change, journal, codec, messages }, record).advance();
+    if (change.newOwner !== undefined) record.owner = change.newOwner;
     if (progress.kind !== 'returned' && progress.kind !== 'threw')
       this.#timer.wakeBy(progress.kind === 'waiting' ? progress.dueMs : Infinity, onBehalfOf);
     this.#recordProgress(journal, progress);
@@ -245,7 +245,7 @@ export class Run {
   }
 
   #createJournal(origin: JournalOrigin, startedMs: number): Journal {
-    const { context, group, machine, position } = this.command;
+    const { command, context, group, machine } = this.change;
     const { code, release, releaseId } = group.pins.pin(machine.id, RUN_PART);
     const { args, continued, parent, principal, seed } = origin;
     this.record.journal = {
@@ -257,7 +257,7 @@ export class Run {
       uuid: context.randomUUID(),
       seed,
       createdMs: this.#nowMs,
-      semanticsVersion: position.semantics.version,
+      semanticsVersion: command.semantics.version,
       continued,
       parent,
       steps: [],
@@ -290,7 +290,7 @@ export class Run {
     if (parent?.uuid === journal.uuid)
       throw createRejection('run-exists', 'a run cannot be its own child; choose another ID, or omit it');
     const hasSameArguments = getStartHash(journal) === hashString(canonicalKey(args));
-    const hasSameCaller = getActor(journal.principal) === getActor(this.command.position.principal);
+    const hasSameCaller = getActor(journal.principal) === getActor(this.change.command.principal);
     const hasOtherParent = parent && journal.parent && !hasEnded(status);
     if (!hasSameArguments || !hasSameCaller || hasOtherParent)
       throw createRejection(
@@ -323,14 +323,14 @@ export class Run {
   }
 
   #openMessages(journal: Journal): RunMessages {
-    return new RunMessages(this.command, journal, this.#getStarter(journal));
+    return new RunMessages(this.change, journal, this.#getStarter(journal));
   }
 
   /** Returns the principal of the messages and the timer of a run that has started. */
   #getStarter(journal: Journal): LoggedPrincipal | undefined {
     // A run that began without authentication has no starter. If the current caller has a principal, the run
     // continues as `ANONYMOUS`. Otherwise its steps would run with the rights of the sender of a signal.
-    const caller = this.command.position.principal;
+    const caller = this.change.command.principal;
     return copyLoggedPrincipal(journal.principal ?? (caller ? ANONYMOUS : undefined));
   }
 }

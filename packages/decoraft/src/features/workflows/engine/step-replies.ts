@@ -45,8 +45,8 @@ export function recordReply(
   number: number | undefined,
   { data, kind }: StepReply,
 ): Pause | undefined {
-  const { command, journal } = parts;
-  const readError = (): StableError => command.group.codec.decode(data) as StableError;
+  const { change, journal } = parts;
+  const readError = (): StableError => change.group.codec.decode(data) as StableError;
   const readMessage = (): string => readError().message;
   if (number === undefined) return { reason: `the workflow cannot continue: ${readMessage()}` };
   const step = journal.steps[number];
@@ -75,7 +75,7 @@ function isIndeterminate({ data }: StableError): boolean {
 }
 
 function recordOutcome(parts: Parts, number: number, step: Step, outcome: StepOutcome): Pause | undefined {
-  const { codec, command, journal } = parts;
+  const { codec, change, journal } = parts;
   const fits =
     outcome.data.length <= getRules(journal).smallValueBytes || getLimitUsage(journal) <= USAGE.dropsResults;
   if (!fits && step.hasUndo) return block(number, step);
@@ -83,17 +83,17 @@ function recordOutcome(parts: Parts, number: number, step: Step, outcome: StepOu
     journal,
     step,
     fits ? outcome : codec.toErrorOutcome(createLimitError(journal)),
-    command.position.time,
+    change.command.time,
   );
   return undefined;
 }
 
 /** Starts the backoff of a call, or ends its attempts if the failed one was its last. */
-function recordFailure({ codec, command, journal }: Parts, number: number, step: Step): Pause | undefined {
+function recordFailure({ codec, change, journal }: Parts, number: number, step: Step): Pause | undefined {
   const { call, failures = 0, hasUndo, name } = step;
-  const { time } = command.position;
+  const { time } = change.command;
   if (call && failures < call.maxAttempts) {
-    step.dueMs = time + drawBackoffMs(call, failures, command.context.random());
+    step.dueMs = time + drawBackoffMs(call, failures, change.context.random());
     return undefined;
   }
   // Without an outcome, the run cannot decide whether the undo is needed.
@@ -104,14 +104,14 @@ function recordFailure({ codec, command, journal }: Parts, number: number, step:
 }
 
 /** Pauses a run whose child does not fit its user's quotas. Other runs may end, so it tries again by itself. */
-function postponeChild({ command, journal }: Parts, number: number, step: Step): Pause {
+function postponeChild({ change, journal }: Parts, number: number, step: Step): Pause {
   const { failures = 1, lastFailure, name } = step;
-  const delayMs = drawBackoffMs(getRules(journal).serviceDefaults, failures, command.context.random());
+  const delayMs = drawBackoffMs(getRules(journal).serviceDefaults, failures, change.context.random());
   step.block = 'refused';
   return {
     reason: `${name} cannot start yet: ${lastFailure}`,
     step: number,
-    retryMs: command.position.time + delayMs,
+    retryMs: change.command.time + delayMs,
   };
 }
 

@@ -2,6 +2,7 @@
 import { bytesToKey, DecoraftError, getErrorMessageWithoutCode } from '../../../toolkit/base/index.js';
 import { checkEntityKey, type StableError } from '../../../toolkit/protocol/index.js';
 import { hashString } from '../../../toolkit/rows/index.js';
+import { isTransient } from '../../../toolkit/state-machine/replica/execution/obstacles.js';
 import type { JournalCodec } from './journal-codec.js';
 import {
   createLimitError,
@@ -19,13 +20,13 @@ import type { AwaitedStep } from './replay.js';
 import type { RunMessages } from './run-messages.js';
 import type { MachineRequest, ServiceRequest, StepRequest } from './steps.js';
 import { isInterrupted } from './waits.js';
-import type { InstanceChange } from '../../../toolkit/state-machine/transaction/changes.js';
+import type { InstanceChange } from '../../../toolkit/state-machine/transaction/command.js';
 
 export const CANCELLED: StableError = { code: 'Cancelled', message: 'the run was cancelled' };
 
 /** The parts of a run that one command works with. */
 export interface RunParts {
-  readonly command: InstanceChange;
+  readonly change: InstanceChange;
   readonly journal: Journal;
   readonly codec: JournalCodec;
   readonly messages: RunMessages;
@@ -39,7 +40,7 @@ export class StepStarter {
   constructor(parts: RunParts, playback: Playback) {
     this.#parts = parts;
     this.#playback = playback;
-    this.#nowMs = parts.command.position.time;
+    this.#nowMs = parts.change.command.time;
   }
 
   /**
@@ -86,18 +87,18 @@ export class StepStarter {
   }
 
   #tryPerform(number: number, step: Step, request: StepRequest): Pause | undefined {
-    const { command, journal } = this.#parts;
-    const { obstacles, position } = command;
+    const { change, journal } = this.#parts;
+    const { command } = change;
     try {
       this.#perform(number, step, request);
       return undefined;
     } catch (thrown) {
-      if (!(thrown instanceof DecoraftError) || obstacles.shortage?.isTooLarge) throw thrown;
-      const isMissing = obstacles.isTransient(thrown);
+      if (!(thrown instanceof DecoraftError) || command.shortage?.isTooLarge) throw thrown;
+      const isMissing = isTransient(command, thrown);
       // Nothing has happened before the first steps of `start`, so its caller receives the error.
-      if (isMissing && position.cause === 'client') throw thrown;
+      if (isMissing && command.cause === 'client') throw thrown;
       // Otherwise the command would wait for the missing receiver in its mailbox, and block the run's replies.
-      obstacles.transientError = undefined;
+      command.transientError = undefined;
       step.block = 'refused';
       step.failures = (journal.steps[number]?.failures ?? 0) + 1;
       step.lastFailure = getErrorMessageWithoutCode(thrown);

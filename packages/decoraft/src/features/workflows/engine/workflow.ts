@@ -48,7 +48,7 @@ import type {
   WaitOptions,
 } from './steps.js';
 import { getStepFactory, listUserFields, WorkflowContext } from './workflow-instance.js';
-import type { InstanceChange } from '../../../toolkit/state-machine/transaction/changes.js';
+import type { InstanceChange } from '../../../toolkit/state-machine/transaction/command.js';
 
 type SignalMethod = (this: Workflow, ...args: unknown[]) => unknown;
 
@@ -111,7 +111,7 @@ function wrapSignalMethod(method: SignalMethod, member: string, options: SignalO
     if (isOverriddenBySignal) return method.apply(this, args);
     const run = openRun(this);
     run.assertTakesSignals(options);
-    const encodeFields = (): Uint8Array => run.command.group.codec.encode(listUserFields(this));
+    const encodeFields = (): Uint8Array => run.change.group.codec.encode(listUserFields(this));
     const fieldsBefore = encodeFields();
     const result = method.apply(this, args);
     // The workflow has its own copy of the fields, and would never see the change.

@@ -13,13 +13,15 @@
  * This file applies the rules to each call. `quarantine.ts` limits repeated faults, and `fault-log.ts` shows them.
  */
 import {
+  beginRun,
   type CallPosition,
   DecoraftError,
-  detectFault,
+  type DONE,
+  endRun,
   type Fault,
   hash32,
   type LimitedRun,
-  type RunResult,
+  type RunState,
   type Sandbox,
 } from '../../base/index.js';
 import { type FailedCall, readEntryTime } from '../../protocol/index.js';
@@ -27,8 +29,8 @@ import type { Entry, LogStore } from '../../raft/index.js';
 import {
   CallFailed,
   type CallSupervisor,
-  type Finished,
-  type LoggedResult,
+  type Decision,
+  type Failure,
   type UserCall,
 } from '../../state-machine/index.js';
 import type { HostSettings } from '../common/settings.js';
@@ -46,7 +48,7 @@ const LONG_TRY_FACTOR = 3;
 /** A record that is younger than this at the start is that of the last process, and has not been reported yet. */
 const RESTART_MS = 60_000;
 
-const SUSPENDED: LoggedResult<never> = { kind: 'suspended' };
+const WAIT: Decision = { kind: 'wait' };
 
 export interface ContainmentOptions extends Omit<InquiriesOptions, 'promises' | 'quarantine' | 'settlement'> {
   readonly log: Pick<LogStore, 'lastIndex' | 'term'>;
@@ -63,6 +65,19 @@ interface LocalInput {
   readonly key: string | undefined;
   readonly argumentsHash: number | undefined;
 }
+
+/** The call that is running. A `decided` one may have been acknowledged, so it runs without limits. */
+type RunningCall = { readonly call: UserCall } & (
+  | { readonly kind: 'decided'; readonly position: CallPosition }
+  | {
+      readonly kind: 'undecided';
+      readonly position: CallPosition;
+      readonly inquiry: Inquiry | undefined;
+      /** `undefined` for a run without limits. */
+      readonly run: LimitedRun | undefined;
+    }
+  | { readonly kind: 'local'; readonly input: LocalInput | undefined; readonly run: LimitedRun }
+);
 
 /** Two calls of one user may be different parts of one request, such as its schema and its query. */
 const differsOnlyInUser = (left: LocalInput, right: LocalInput | undefined): boolean =>
@@ -86,6 +101,7 @@ export class Containment implements CallSupervisor {
   /** The first entry that was read in the latest term. */
   #termStartIndex = 0;
   #isRetry = false;
+  #running: RunningCall | undefined;
   /** By method: the last local call of a user that has returned. The viewers of one page make the same calls. */
   readonly #returned = new Map<string, LocalInput>();
 
@@ -194,51 +210,80 @@ export class Containment implements CallSupervisor {
     return this.#options.node.state.role === 'leader' && this.hasReadInherited;
   }
 
-  // Calls of the log
+  // Calls
 
-  runLogged<Value>(call: UserCall, position: CallPosition, body: () => Value): LoggedResult<Value> {
+  begin(call: UserCall, position: CallPosition | undefined): Decision {
+    if (!position) return this.#beginLocal(call);
     const settlement = this.#settlement;
     const verdict = settlement.findVerdict(position, call);
-    if (verdict) return { kind: 'failed', verdict };
+    if (verdict) return { kind: 'verdict', verdict };
+    if (settlement.isDecided(position)) {
+      this.#running = { kind: 'decided', call, position };
+      return beginRun();
+    }
     try {
-      if (settlement.isDecided(position)) return runDecided(call, position, body);
-      return this.runsFirst ? this.#runUndecided(call, position, body) : SUSPENDED;
+      return this.runsFirst ? this.#beginUndecided(call, position) : WAIT;
     } catch (fatal) {
-      this.#options.fail(fatal);
-      return SUSPENDED;
+      return this.#fail(fatal);
     }
   }
 
-  #runUndecided<Value>(call: UserCall, position: CallPosition, body: () => Value): LoggedResult<Value> {
-    const { clock } = this.#options;
+  end(failure: Failure | undefined): Decision {
+    const running = this.#running!;
+    this.#running = undefined;
+    if (running.kind === 'local') return this.#continueLocal(running, this.#options.sandbox.end(), failure);
+    try {
+      return running.kind === 'decided'
+        ? endDecided(running.call, running.position)
+        : this.#endUndecided(running);
+    } catch (fatal) {
+      return this.#fail(fatal);
+    }
+  }
+
+  #fail(fatal: unknown): Decision {
+    this.#options.fail(fatal);
+    return WAIT;
+  }
+
+  // Calls of the log
+
+  #beginUndecided(call: UserCall, position: CallPosition): Decision {
     const inquiry = this.inquiries.find(position);
     const next = inquiry && this.inquiries.findTurn(inquiry)?.next;
-    if (next === 'wait' || next === 'verdict') return SUSPENDED;
+    if (next === 'wait' || next === 'verdict') return WAIT;
     if (!next && inquiry?.provenFault) return this.#stopAt(call, inquiry, inquiry.provenFault);
 
     this.#promises.withdraw(position);
-    let result: RunResult<Value> | undefined;
-    try {
-      result =
-        next === 'unlimited-run'
-          ? runDecided(call, position, body)
-          : this.#runLimited(this.#limitLogged(call, position, next === 'long-try'), body);
-    } finally {
-      // After an error of the sandbox, the call may have finished too.
-      if (result?.kind !== 'fault') this.#promises.finished(position);
-    }
-    if (result.kind !== 'fault') return result;
-    const { fault } = result;
-    return this.#stopAt(
-      call,
-      this.inquiries.add(position, [{ timeMs: clock.now(), fault }]),
-      inquiry?.provenFault ?? fault,
-    );
+    const run = next === 'unlimited-run' ? undefined : this.#limitLogged(call, position, next === 'long-try');
+    const state = run ? this.#options.sandbox.begin(run) : beginRun();
+    return this.#continueUndecided({ kind: 'undecided', call, position, inquiry, run }, state);
   }
 
-  #stopAt(call: UserCall, inquiry: Inquiry, fault: Fault): LoggedResult<never> {
+  #endUndecided(running: RunningCall & { readonly kind: 'undecided' }): Decision {
+    const { call, position, run } = running;
+    let state: RunState | undefined;
+    try {
+      state = run ? this.#options.sandbox.end() : endDecided(call, position);
+    } finally {
+      // After an error of the sandbox, the call may have finished too.
+      if (!state || state.kind === 'done') this.#promises.finished(position);
+    }
+    return this.#continueUndecided(running, state);
+  }
+
+  #continueUndecided(running: RunningCall & { readonly kind: 'undecided' }, state: RunState): Decision {
+    if (state.kind === 'run') this.#running = running;
+    if (state.kind !== 'fault') return state;
+    const { call, inquiry, position, run } = running;
+    const fault = this.#noteShortLimit(run!, state.fault);
+    const records = [{ timeMs: this.#options.clock.now(), fault }];
+    return this.#stopAt(call, this.inquiries.add(position, records), inquiry?.provenFault ?? fault);
+  }
+
+  #stopAt(call: UserCall, inquiry: Inquiry, fault: Fault): Decision {
     this.inquiries.beginTurn(inquiry, createReport(call, fault), call.isLarge === true);
-    return SUSPENDED;
+    return WAIT;
   }
 
   #limitLogged(call: UserCall, position: CallPosition, isLongTry: boolean): LimitedRun {
@@ -257,28 +302,49 @@ export class Containment implements CallSupervisor {
 
   // Calls of this node alone
 
-  runLocal<Value>(call: UserCall, body: () => Value): Finished<Value> {
-    const { clock } = this.#options;
+  #beginLocal(call: UserCall): Decision {
     const { quarantine } = this;
     const identity = identifyCall(call);
     let limitMs = this.#getUsualLimitMs(call);
     let isSuspect = this.#isRetry;
     if (quarantine.isActive) {
       const refusal = quarantine.findRefusal(identity);
-      if (refusal) return { kind: 'threw', thrown: refusal };
+      if (refusal) return { kind: 'refused', error: refusal };
       limitMs = quarantine.getLimitMs(identity, limitMs);
       isSuspect ||= quarantine.isSuspect(identity);
     }
     const input = identity.user === undefined ? undefined : this.#describeInput(call, identity.user);
     const isRepeat = input !== undefined && differsOnlyInUser(input, this.#returned.get(call.method));
-    const result = this.#runLimited(
-      { call: identity, position: undefined, isLarge: call.isLarge === true, isRepeat, isSuspect, limitMs },
-      body,
+    const run = {
+      call: identity,
+      position: undefined,
+      isLarge: call.isLarge === true,
+      isRepeat,
+      isSuspect,
+      limitMs,
+    };
+    return this.#continueLocal(
+      { kind: 'local', call, input, run },
+      this.#options.sandbox.begin(run),
+      undefined,
     );
-    if (input && result.kind === 'returned') this.#returned.set(call.method, input);
-    if (result.kind !== 'fault') return result;
-    this.#addFailed({ ...createReport(call, result.fault), session: undefined, timeMs: clock.now() }, true);
-    return { kind: 'threw', thrown: new CallFailed(call.method, result.fault) };
+  }
+
+  #continueLocal(
+    running: RunningCall & { readonly kind: 'local' },
+    state: RunState,
+    failure: Failure | undefined,
+  ): Decision {
+    const { call, input, run } = running;
+    if (state.kind === 'run') this.#running = running;
+    if (input && state.kind === 'done' && !failure) this.#returned.set(call.method, input);
+    if (state.kind !== 'fault') return state;
+    const fault = this.#noteShortLimit(run, state.fault);
+    this.#addFailed(
+      { ...createReport(call, fault), session: undefined, timeMs: this.#options.clock.now() },
+      true,
+    );
+    return { kind: 'refused', error: new CallFailed(call.method, fault) };
   }
 
   #describeInput({ args, key }: UserCall, user: string): LocalInput {
@@ -295,10 +361,8 @@ export class Containment implements CallSupervisor {
     }
   }
 
-  #runLimited<Value>(run: LimitedRun, body: () => Value): RunResult<Value> {
-    const result = this.#options.sandbox.run(run, body);
-    if (result.kind !== 'fault' || run.limitMs >= this.#getUsualLimitMs(run)) return result;
-    return { kind: 'fault', fault: { ...result.fault, hadShortLimit: true } };
+  #noteShortLimit(run: LimitedRun, fault: Fault): Fault {
+    return run.limitMs < this.#getUsualLimitMs(run) ? { ...fault, hadShortLimit: true } : fault;
   }
 
   #getUsualLimitMs({ isLarge }: Pick<UserCall, 'isLarge'>): number {
@@ -312,19 +376,15 @@ export class Containment implements CallSupervisor {
 }
 
 /**
- * Runs a call that may have been acknowledged, so that it has to finish.
+ * Ends a run without limits, of a call that may have been acknowledged, so that it has to finish.
  *
- * @throws DecoraftError `ResourceExhausted` if this process cannot finish it. The replica must not continue then.
+ * @throws DecoraftError `ResourceExhausted` if this process could not finish it. The replica must not continue then.
  */
-export function runDecided<Value>(
-  { method }: UserCall,
-  { index }: CallPosition,
-  body: () => Value,
-): Finished<Value> {
-  const result = detectFault(body);
-  if (result.kind !== 'fault') return result;
-  const remedy =
-    result.fault.cause === 'stack' ? 'start Node.js with a larger --stack-size' : 'give it more memory';
-  const message = `${method} in entry ${index} has to finish, but this process lacks the ${result.fault.cause} for it; ${remedy}`;
+export function endDecided({ method }: UserCall, { index }: CallPosition): typeof DONE {
+  const state = endRun();
+  if (state.kind !== 'fault') return state;
+  const { cause } = state.fault;
+  const remedy = cause === 'stack' ? 'start Node.js with a larger --stack-size' : 'give it more memory';
+  const message = `${method} in entry ${index} has to finish, but this process lacks the ${cause} for it; ${remedy}`;
   throw new DecoraftError('ResourceExhausted', message);
 }

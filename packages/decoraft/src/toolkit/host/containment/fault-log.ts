@@ -40,12 +40,12 @@ export function formatStack(stack: string): string {
   return toSourceStack(frames.join('\n')).slice(0, MAX_STACK_LENGTH);
 }
 
-function formatArguments({ args, key, reader }: UserCall): string {
-  if (!args || !reader?.read) return '';
+function formatArguments({ args, key, operation }: UserCall): string {
+  if (!args || !operation?.read) return '';
   if (args.length > MAX_ARGUMENT_BYTES) return `<${args.length} bytes>`;
   try {
     // The first argument of an entity's method is its key.
-    const values = reader.read(args).slice(key === undefined ? 0 : 1);
+    const values = operation.read(args).slice(key === undefined ? 0 : 1);
     const text = values.map((value) => toJson(value)).join(', ');
     return text.length > MAX_ARGUMENTS_LENGTH ? `${text.slice(0, MAX_ARGUMENTS_LENGTH)}…` : text;
   } catch {

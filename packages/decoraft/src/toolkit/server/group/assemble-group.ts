@@ -6,7 +6,7 @@ import {
   type EventEmitter,
   IS_LEADER,
   type Logger,
-  openUntimedSandbox,
+  UNTIMED_SANDBOX,
   PendingWaits,
   secureRandom,
   systemClock,
@@ -104,7 +104,7 @@ export function assembleGroup(options: GroupOptions): AssembledGroup {
   const service = serviceId(groupServiceName(group));
   const ports = createPorts(options, service);
   const { channels: links, clock, logger, soon } = ports;
-  const { openSandbox = clock === systemClock ? openProcessSandbox : openUntimedSandbox } = options;
+  const { openSandbox = clock === systemClock ? openProcessSandbox : () => UNTIMED_SANDBOX } = options;
   const meters = new GroupMeters(clock, logger);
   const state = createState(options, ports, meters);
   const { replica } = state;

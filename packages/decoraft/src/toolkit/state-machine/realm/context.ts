@@ -23,7 +23,10 @@ export class CallContext implements ForbiddenScope {
   /** Names the code in errors. No call may read the context variables of the process. */
   readonly where: string;
   storage: ForbiddenScope['storage'];
+  /** These three are the state of the process before the call, which its end restores. */
   outer: CallContext | undefined;
+  outerScope: ForbiddenScope | undefined;
+  foundNativeClone = false;
   /** Calls with the same slot share their top-level values. By default, a call gets its own on first use. */
   slot: ScopeSlot | undefined;
 
@@ -63,7 +66,7 @@ export const getContext = (): CallContext => current;
 
 export const getSources = (): Sources => current.sources;
 
-/** Only for `runInContext`. */
+/** Only for `realm.ts`. */
 export function setContext(context: CallContext): void {
   current = context;
 }

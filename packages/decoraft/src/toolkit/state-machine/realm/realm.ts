@@ -81,24 +81,35 @@ export function onFault(handler: () => void): void {
  * release. A sandbox may skip `finally` blocks within `runUserCode`, so call this function outside of that.
  */
 export function runInContext<Result>(context: CallContext, code: () => Result): Result {
-  const outer = getContext();
-  const outerScope = exchangeForbiddenScope(context);
-  const wasCloneReplaced = isCloneReplaced;
   let error: unknown;
   try {
-    context.outer = outer;
-    switchTo(context);
-    if (context.clone && !wasCloneReplaced) replaceClone(context.clone);
+    enterContext(context);
     return code();
   } catch (thrown) {
     error = thrown;
     throw thrown;
   } finally {
-    if (isCloneReplaced && !wasCloneReplaced) restoreClone();
-    switchTo(outer);
-    exchangeForbiddenScope(outerScope);
-    if (faultHandlers.size > 0) notifyOfFault(error);
+    leaveContext(context, error);
   }
+}
+
+/** The first half of {@link runInContext}. {@link leaveContext} must follow, also if this throws. */
+export function enterContext(context: CallContext): void {
+  context.outer = getContext();
+  context.foundNativeClone = !isCloneReplaced;
+  context.outerScope = exchangeForbiddenScope(context);
+  switchTo(context);
+  if (context.clone && !isCloneReplaced) replaceClone(context.clone);
+}
+
+/** @param error The error that has ended the code, if any. */
+export function leaveContext({ outer, outerScope, foundNativeClone }: CallContext, error: unknown): void {
+  // The stack has overflowed at the call of `enterContext`.
+  if (!outer) return;
+  if (isCloneReplaced && foundNativeClone) restoreClone();
+  switchTo(outer);
+  exchangeForbiddenScope(outerScope);
+  if (faultHandlers.size > 0) notifyOfFault(error);
 }
 
 function replaceClone(clone: typeof structuredClone): void {

@@ -347,36 +347,35 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
   apply(entry: LogEntry, shouldPause: () => boolean): Applied | undefined;
   apply(entry: LogEntry, shouldPause = never): Applied | undefined {
     try {
-      return this.#apply(entry, shouldPause);
+      const { work } = this.#started?.index === entry.index ? this.#started : this.#start(entry);
+      this.quotas.bill(this.#payer);
+      const applied = work.resume(() => this.calls.isSuspended || shouldPause());
+      this.quotas.bill(undefined);
+      if (this.pins.failure) throw this.pins.failure;
+      if (applied) this.#started = undefined;
+      return applied;
     } finally {
       // A command may have caught the error.
       this.rows.assertHealthy();
     }
   }
 
-  #apply(entry: LogEntry, shouldPause: () => boolean): Applied | undefined {
+  #start(entry: LogEntry): StartedEntry {
     const { index } = entry;
-    if (this.#started?.index !== index) {
-      this.#assertNext(index);
-      const { time, principal, proposal, seed, defersWork = false } = decodeEntry(entry);
-      if (proposal.kind === 'agree-machines') this.upgrades.assertApplicable(proposal);
-      if (isOfFeature(proposal.kind) && !this.features.entries.has(proposal.kind))
-        throw createMissingFeatureError(`entry ${index}`, proposal.kind);
-      if (proposal.kind === 'verdict') this.calls.applyVerdict(proposal);
-      this.#principal = principal;
-      this.#defersWork = defersWork;
-      this.advanceTime(time);
-      this.cursorKey.maybeCreate(seed);
-      this.calls.beginEntry(index);
-      this.commands.begin(entry, this.#time, seed);
-      this.#started = { index, work: new Pausable(this.#run(entry, proposal)) };
-    }
-    this.quotas.bill(this.#payer);
-    const applied = this.#started.work.resume(() => this.calls.isSuspended || shouldPause());
-    this.quotas.bill(undefined);
-    if (this.pins.failure) throw this.pins.failure;
-    if (applied) this.#started = undefined;
-    return applied;
+    this.#assertNext(index);
+    const { time, principal, proposal, seed, defersWork = false } = decodeEntry(entry);
+    if (proposal.kind === 'agree-machines') this.upgrades.assertApplicable(proposal);
+    if (isOfFeature(proposal.kind) && !this.features.entries.has(proposal.kind))
+      throw createMissingFeatureError(`entry ${index}`, proposal.kind);
+    if (proposal.kind === 'verdict') this.calls.applyVerdict(proposal);
+    this.#principal = principal;
+    this.#defersWork = defersWork;
+    this.advanceTime(time);
+    this.cursorKey.maybeCreate(seed);
+    this.calls.beginEntry(index);
+    this.commands.begin(entry, this.#time, seed);
+    this.#started = { index, work: new Pausable(this.#run(entry, proposal)) };
+    return this.#started;
   }
 
   /**
@@ -683,13 +682,21 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
     }
   }
 
-  *#runBatch({ calls, origin }: CommandProposal, entry: LogEntry): PausableWork<Applied> {
+  /** Each command is a step. `UserCalls.step` would add a generator and a closure to each. */
+  *#runBatch({ calls: batch, origin }: CommandProposal, entry: LogEntry): PausableWork<Applied> {
+    const { calls } = this;
+    const { acknowledged, sequence, session } = origin;
     const replies: Reply[] = [];
-    for (const call of calls) {
-      if (replies.length > 0) yield;
-      const { acknowledged, sequence, session } = origin;
+    while (replies.length < batch.length) {
+      const { commandCount } = calls;
       const own = { session, sequence: sequence + replies.length, acknowledged };
-      replies.push(yield* this.calls.step(() => this.#runCommand(call, own, entry)));
+      try {
+        replies.push(this.#runCommand(batch[replies.length]!, own, entry));
+        if (calls.endStep()) yield* calls.runAddedSteps();
+        if (replies.length < batch.length) yield;
+      } catch (thrown) {
+        yield* calls.pauseIfSuspended(thrown, commandCount);
+      }
     }
     const { index, outcome, term } = replies[0]!;
     return replies.length > 1 ? { index, term, outcome, replies } : { index, term, outcome };
@@ -700,11 +707,10 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
     try {
       this.#assertOwnSession(origin.session);
       this.features.ownership.assertNotFrozen();
-      return this.sessions.once(origin, () => ({
-        index,
-        term,
-        outcome: this.commands.run(call, origin.session, this.#principal),
-      }));
+      const { reply, session } = this.sessions.admit(origin);
+      if (reply) return reply;
+      const outcome = this.commands.run(call, origin.session, this.#principal);
+      return this.sessions.keepReply(session, origin.sequence, { index, term, outcome });
     } catch (thrown) {
       return this.#toErrorReply(entry, thrown);
     }

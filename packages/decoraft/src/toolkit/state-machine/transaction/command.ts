@@ -1,61 +1,287 @@
-import { rethrowFault } from '../../base/index.js';
-import { reportBug } from '../fields/bugs.js';
-import type { CallContext } from '../realm/context.js';
-import { checkReplySize } from '../replica/execution/replies.js';
-import type { BegunCommand, RuleRunner } from '../replica/registry/seams.js';
-import type { Changes } from './changes.js';
+/** The one object of a command, and its part for each instance. `pipeline.ts` has the overview. */
+import { ANONYMOUS, copyPrincipal, DecoraftError, type LoggedPrincipal, NO_BYTES } from '../../base/index.js';
+import type { Operation, OperationId, SessionId } from '../../protocol/index.js';
+import type { CommandContext, Running } from '../api/machine.js';
+import { Digest } from '../fields/digest.js';
+import type { CommandCause, Message } from '../replica/common/delivery.js';
+import type { Shortage } from '../replica/common/shortage.js';
+import type { CommandPosition } from '../replica/common/position.js';
+import type { NotifyingCommand } from '../replica/events/bind-events.js';
+import { subscriptionKey } from '../replica/events/event-keys.js';
+import type { CommandMethod, InstanceCall } from '../replica/execution/command-method.js';
+import type { ObstructedCommand } from '../replica/execution/obstacles.js';
+import type { OpenTables } from '../replica/execution/open-tables.js';
+import { Requests } from '../replica/execution/requests.js';
+import type { UserCall } from '../replica/execution/user-calls.js';
+import type { BoundOperation } from '../replica/registry/operation.js';
+import type { Semantics } from '../semantics/versions.js';
+import type { RegisteredMachine } from '../replica/machines/registration.js';
+import type { CommandMeter } from '../replica/registry/seams.js';
+import { RowChanges } from '../store/row-changes.js';
 import type { CommandGroup } from './group.js';
-import { explainFrozenRow } from './lost-changes.js';
+import { type ProtectedFields, UNPROTECTED } from './protect-fields.js';
+import type { RecordChange } from './records.js';
 
-/** A command whose instance is awake. These steps are the same with and without a rollback. */
-export interface Command extends BegunCommand {
+interface Notification {
+  readonly key: string;
+  readonly ordinal: number;
+  readonly value: Uint8Array;
+}
+
+/** The amounts that limits and quotas count, for all instances together. */
+class Totals {
+  messageCount = 0;
+  messageBytes = 0;
+  messageWeight = 0;
+  timerWeight = 0;
+  storedBytes = 0;
+  entities = 0;
+  machineBytes = 0;
+  /** Includes the events without subscribers. */
+  eventBytes = 0;
+}
+
+/**
+ * One command, from its admission to its reply. Its interfaces document the members that other parts of the replica use.
+ * Only the fields of its instances are in place before the commit.
+ */
+export class Command implements ObstructedCommand, InstanceCall, UserCall {
   readonly group: CommandGroup;
-}
 
-export function checkAccess({ group, invocation, machine, position }: Command, rules: RuleRunner): void {
-  const { guard } = group.features;
-  const { cause, message, principal } = position;
-  if (!guard || !principal) return;
-  const request = {
-    machine,
-    key: machine.key,
-    method: { kind: 'cmd', name: invocation.method.name },
-  } as const;
-  if (cause === 'client') guard.checkAdmitted(request, rules);
-  if (message?.isGuarded) guard.check(request, rules);
-}
+  // Its place in the log.
+  readonly index: number;
+  readonly indexOffset: number;
+  readonly ordinal: number;
+  readonly term: number;
+  readonly time: number;
+  readonly cause: CommandCause;
+  readonly session: SessionId | undefined;
+  readonly principal: LoggedPrincipal | undefined;
+  readonly seed: Uint8Array;
+  readonly semantics: Semantics;
+  readonly ordinals: { next: number };
+  readonly message: Partial<Message> | undefined;
+  readonly hasFullLimit: boolean | undefined;
 
-/** Calls `perform`, for the metrics and the report of a bug. */
-export function observe(command: Command, perform: () => void): void {
-  const { name, observer } = command.invocation.method;
-  observer?.started();
-  try {
-    perform();
-  } catch (thrown) {
-    observer?.ended(true);
-    reportBug(command.machine, name, thrown);
-    throw thrown;
+  // Its call, from the admission on.
+  operation!: CommandMethod;
+  method = '';
+  /** The class of the command. Once that is awake, the single machine or the entity. */
+  machine!: RegisteredMachine;
+  key: string | undefined;
+  args: Uint8Array = NO_BYTES;
+  #decodedArguments: readonly unknown[] | undefined;
+
+  // Its obstacles, which outlast a rollback.
+  transientError: DecoraftError | undefined;
+  shortage: Shortage | undefined;
+  debt: Shortage | undefined;
+  cleanup: ObstructedCommand['cleanup'];
+  nextPayer: string | undefined;
+  canRollBack = true;
+  /** False if the command has failed before its instance was awake. */
+  hasBegun = false;
+
+  // The changes of its latest run.
+  /** Whether instances get undo logs, instead of checkpoints. */
+  hasLogs = false;
+  /** Called before another entity gets its first command. */
+  onJoined: ((entity: RegisteredMachine) => void) | undefined;
+  /** The instance of the command, and then the entities whose commands it has called. */
+  instances: InstanceChange[] = [];
+  /** The rows of all their tables and indexes. */
+  rows = new RowChanges();
+  /** The events that have subscribers. */
+  events: Notification[] = [];
+  /** The number of positions that the events take, and their digest. Both include the events without subscribers. */
+  eventCount = 0;
+  eventDigest: Digest | undefined;
+  result: Uint8Array = NO_BYTES;
+  totals = new Totals();
+  #context: CommandContext | undefined;
+
+  constructor(group: CommandGroup, position: CommandPosition) {
+    this.group = group;
+    this.index = position.index;
+    this.indexOffset = position.indexOffset;
+    this.ordinal = position.ordinal;
+    this.term = position.term;
+    this.time = position.time;
+    this.cause = position.cause;
+    this.session = position.session;
+    this.principal = position.principal;
+    this.seed = position.seed;
+    this.semantics = position.semantics;
+    this.ordinals = position.ordinals;
+    this.message = position.message;
+    this.hasFullLimit = position.hasFullLimit;
+    this.onJoined = group.options.beforeNestedChange;
   }
-  observer?.ended(false);
+
+  /** Sets the call. */
+  admit(operation: CommandMethod, key: string | undefined, args: Uint8Array): this {
+    this.operation = operation;
+    this.method = operation.where;
+    this.machine = operation.machine;
+    this.key = key;
+    this.args = args;
+    return this;
+  }
+
+  /** Like {@link admit}, for a `@cmd` method, whose arguments begin with the key. Throws like `BoundOperation.read`. */
+  admitBound(operation: BoundOperation, args: Uint8Array): this {
+    this.#decodedArguments = operation.instances.keys && operation.read(args);
+    return this.admit(operation, this.#decodedArguments?.[0] as string | undefined, args);
+  }
+
+  /** Returns the arguments that the admission has decoded, once: a method may keep or change them. */
+  takeDecodedArguments(): readonly unknown[] | undefined {
+    const decoded = this.#decodedArguments;
+    this.#decodedArguments = undefined;
+    return decoded;
+  }
+
+  get first(): InstanceChange {
+    return this.instances[0]!;
+  }
+
+  /** Whether an undo log could not record the run, so that the command must run again without logs. */
+  get isAborted(): boolean {
+    return this.instances.some(({ fields }) => fields.log?.isAborted);
+  }
+
+  /** Created on first use: most commands never read it. */
+  get context(): CommandContext {
+    return (this.#context ??= createContext(this));
+  }
+
+  /** @param call The first command on the instance. */
+  add(call: InstanceCall): InstanceChange {
+    const change = new InstanceChange(this, call);
+    this.instances.push(change);
+    return change;
+  }
+
+  /** Must precede each run. The fields of an earlier one must have been rolled back. */
+  discardChanges(): void {
+    if (this.instances.length === 0) return;
+    this.instances = [];
+    this.rows = new RowChanges();
+    this.events = [];
+    this.eventCount = 0;
+    this.eventDigest = undefined;
+    this.result = NO_BYTES;
+    this.totals = new Totals();
+    this.#context = undefined;
+  }
+
+  /**
+   * Returns a digest of all that a commit would store or publish. Must follow `prepare`, and precede the commit.
+   * Unlike the digest of calls, this one is not a format.
+   */
+  digestChanges(): number {
+    const digest = new Digest().addBytes(this.result).addWord(this.eventDigest?.value ?? 0);
+    this.rows.addTo(digest);
+    for (const { fields, isDestroyed, machine, newOwner, requests } of this.instances) {
+      const receivers = requests?.messages.map(({ key, range }) => [key, range]);
+      digest.addText(JSON.stringify([machine.id, machine.key, isDestroyed, newOwner, receivers]));
+      if (fields.log) fields.log.addPendingWritesTo(digest);
+      else fields.addChangesTo(digest);
+      requests?.addRequestsTo(digest);
+    }
+    return digest.value;
+  }
 }
 
-/** Calls the method of the first instance, and keeps its result. `context` must be the current one. */
-export function callMethod(changes: Changes, context: CallContext): void {
-  const { first } = changes;
-  const { invocation, machine, position } = first;
-  context.instance = machine.instance;
-  context.command = first;
-  context.tables = first.tables;
-  try {
-    changes.result = invocation.method.run(machine, invocation.args);
-  } catch (thrown) {
-    throw explainFrozenRow(changes, thrown);
-  } finally {
-    // The getters of errors and of stored objects run later, and must not add to the changes.
-    context.endMethod(position.time);
+/** The changes of one instance during one run, however many of its commands have run. Its methods serve those. */
+export class InstanceChange implements Running, NotifyingCommand {
+  readonly command: Command;
+  readonly group: CommandGroup;
+  /** The first command on this instance, and the size of its arguments. */
+  readonly operation: CommandMethod;
+  readonly argumentBytes: number;
+  /** Whether another entity has called that command with `ref`. */
+  readonly isNested: boolean;
+  /** The single machine, the entity, or a copy of either. */
+  machine: RegisteredMachine;
+
+  fields: ProtectedFields = UNPROTECTED;
+  /** Whether {@link fields} can no longer roll back. */
+  hasFinalFields = false;
+  readonly tables: OpenTables | undefined;
+  /** `undefined` until a command uses timers or messages. */
+  requests: Requests | undefined;
+  /** The index entries and charges of an entity. */
+  record: RecordChange | undefined;
+  /** The charges of a single machine. */
+  meter: CommandMeter | undefined;
+  isDestroyed = false;
+  /** Set if a command has called {@link declareOwner}. */
+  newOwner: string | undefined;
+
+  constructor(command: Command, { args, machine, operation }: InstanceCall) {
+    this.command = command;
+    this.group = command.group;
+    this.operation = operation;
+    this.argumentBytes = args.length;
+    this.isNested = command.instances.length > 0;
+    this.machine = machine;
+    this.tables = command.group.tables.open(machine, command.rows);
   }
-  // The result may have run code of the user, such as a getter.
-  rethrowFault();
-  if (position.message?.reply)
-    checkReplySize(changes.result, `the result of ${invocation.method.where}`, position.semantics);
+
+  get context(): CommandContext {
+    return this.command.context;
+  }
+
+  get timers(): Requests {
+    return (this.requests ??= new Requests(this));
+  }
+
+  notify(source: RegisteredMachine, event: Operation, parameters: readonly unknown[], value: unknown): void {
+    const { command } = this;
+    const { codec, machines, subscriptions } = this.group;
+    const id = event.id as OperationId;
+    // Whether the command fails or runs again must not depend on who listens.
+    const encoded = command.canRollBack ? codec.encode(value) : undefined;
+    const encodedParameters = encoded && parameters.length > 0 ? codec.encode(parameters) : NO_BYTES;
+    // Replicas without this event do not count it, so no replica may until the group has activated it.
+    // Until then it has no subscribers, but may have local observers.
+    const isCounted = machines.activations.of(source.id)?.operations.has(id) !== false;
+    const ordinal = command.ordinals.next + command.eventCount + (isCounted ? 0 : command.events.length);
+    if (isCounted) {
+      command.eventCount += 1;
+      command.totals.eventBytes += encodedParameters.length + (encoded?.length ?? 0);
+      command.eventDigest ??= new Digest();
+      command.eventDigest
+        .addWord(id)
+        .addBytes(encodedParameters)
+        .addBytes(encoded ?? NO_BYTES);
+    }
+    const notification = subscriptions.encodeIfObserved(source.id, id, () => {
+      const all = source.key === undefined ? parameters : [source.key, ...parameters];
+      return { key: subscriptionKey(source.id, id, all), ordinal, value: encoded ?? codec.encode(value) };
+    });
+    if (notification) command.events.push(notification);
+  }
+
+  destroy(): void {
+    const { key, name } = this.machine;
+    if (key === undefined)
+      throw new DecoraftError(
+        'InvalidArgument',
+        `destroy() removes an entity, but ${name} is a single machine; register it with entities(…)`,
+      );
+    this.isDestroyed = true;
+  }
+
+  declareOwner(owner: string): void {
+    this.newOwner = owner;
+  }
+}
+
+function createContext(position: CommandPosition): CommandContext {
+  const { index, indexOffset, ordinal, session, term, time } = position;
+  const principal = copyPrincipal(position.principal ?? ANONYMOUS);
+  const { random, randomUUID } = position.semantics.commands.createRandom(position.seed, index, ordinal);
+  return { index: index + indexOffset, ordinal, term, time, session, principal, random, randomUUID };
 }

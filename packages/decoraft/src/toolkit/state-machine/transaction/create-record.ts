@@ -2,41 +2,31 @@ import { rethrowFault } from '../../base/index.js';
 import { decodeState } from '../fields/decoder.js';
 import { encodeState } from '../fields/encoder.js';
 import type { Fields } from '../fields/machine-state.js';
-import type { Invocation } from '../replica/execution/invocation.js';
-import type { Obstacles } from '../replica/execution/obstacles.js';
 import { copyMachine } from '../replica/machines/registration.js';
 import { toStoredFields } from '../store/entities/read-record.js';
 import { encodeRecord } from '../store/entities/record.js';
-import { Changes } from './changes.js';
-import { commit } from './commit.js';
-import type { CommandGroup } from './group.js';
+import type { Command } from './command.js';
 import { openRecord, type StoredEntity, updateEntries } from './records.js';
 
 /**
  * Creates an entity from plain data: see `CommandMethod.edit`. There are no earlier fields to protect, and only indexes
- * and access rules need an instance. If this throws, nothing has changed.
+ * and access rules need an instance. The commit must follow.
  */
-export function createRecord(
-  group: CommandGroup,
-  stored: StoredEntity,
-  invocation: Invocation,
-  obstacles: Obstacles,
-): Changes {
+export function createRecord(command: Command, stored: StoredEntity): void {
+  const { args, group, operation } = command;
   const { entity, store } = stored;
   const { header, key } = entity;
   const machine = copyMachine(store.machine, { key, timerStore: entity });
-  const changes = new Changes(group, obstacles);
-  const change = changes.add(machine, invocation);
+  command.discardChanges();
+  const change = command.add({ args, machine, operation });
   const fields = decodeState(machine.initial) as Fields;
   change.record = openRecord(change, stored);
-  changes.result = invocation.method.edit!(fields, change);
+  command.result = operation.edit!(fields, change);
   const state = encodeState(toStoredFields(machine, fields), machine.name);
   if (store.indexer.id !== '' || group.features.guard?.hasSubscribersToCheck(machine))
     change.machine = store.copy(key, encodeRecord({ header: { ...header, version: store.version }, state }));
   updateEntries(change);
-  changes.rows.assertUnique();
+  command.rows.assertUnique();
   rethrowFault();
   entity.state = state;
-  commit(changes);
-  return changes;
 }

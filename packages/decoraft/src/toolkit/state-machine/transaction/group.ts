@@ -1,3 +1,4 @@
+import type { MachineId } from '../../protocol/index.js';
 import type { Subscriptions } from '../replica/events/subscriptions.js';
 import type { MachineViews } from '../replica/execution/machine-views.js';
 import type { RegisteredMachine } from '../replica/machines/registration.js';
@@ -7,7 +8,9 @@ import type { Timers } from '../replica/timers/timers.js';
 import type { EntityStores, StoringGroup } from '../store/entities/entity-stores.js';
 import type { Receivers } from './receivers.js';
 
-export interface NestedChangeListener {
+export interface ChangeListeners {
+  /** Called before a command runs on a machine, or on its instance with this key. Must not throw. */
+  readonly beforeChange?: (machine: MachineId, key: string | undefined) => void;
   /** Called before another entity gets its first command of a run, which may roll back. Must change nothing. */
   readonly beforeNestedChange?: (entity: RegisteredMachine) => void;
 }
@@ -16,7 +19,7 @@ export interface NestedChangeListener {
 export interface CommandGroup extends StoringGroup {
   readonly entities: EntityStores;
   readonly features: Features;
-  readonly options: NestedChangeListener;
+  readonly options: ChangeListeners;
   readonly pins: PinnedCode;
   readonly receivers: Receivers;
   readonly subscriptions: Subscriptions;

@@ -2,14 +2,14 @@
 import { readUserValue } from '../../base/index.js';
 import { findBug, WRITES_FROZEN } from '../fields/bugs.js';
 import { toRejection } from '../replica/registry/operation.js';
-import type { Changes } from './changes.js';
+import type { Command } from './command.js';
 
 /**
  * Must follow the `prepare` of all fields.
  *
  * @throws DecoraftError `CommandRejected`, as for a bug, if neither a table nor a field has stored a change to a row.
  */
-export function assertNoLostChanges({ first, instances, rows: { watch } }: Changes): void {
+export function assertNoLostChanges({ instances, method, rows: { watch } }: Command): void {
   if (!watch) return;
   const changed = readUserValue(() => watch.listLost());
   if (changed.length === 0) return;
@@ -19,7 +19,7 @@ export function assertNoLostChanges({ first, instances, rows: { watch } }: Chang
   const { name, place } = lost.table;
   const problem = `a row of ${place} was changed after its last get or set, so the table would lose that change`;
   const remedy = `to store the change, call this.${name}.set() after it. Otherwise change a copy, such as structuredClone(row) or new Date(date)`;
-  throw toRejection(new TypeError(`${problem}; ${remedy}`), first.invocation.method.where);
+  throw toRejection(new TypeError(`${problem}; ${remedy}`), method);
 }
 
 /** A view changes together with the bytes of the field from which it was taken. */
@@ -29,7 +29,7 @@ const getMemoryOrSelf = (object: object): object => (ArrayBuffer.isView(object) 
  * Replaces the engine's error for a write to a frozen object, if the command has read rows. That error does not tell
  * which object it was. Returns any other error as it is.
  */
-export function explainFrozenRow({ first, rows }: Changes, thrown: unknown): unknown {
+export function explainFrozenRow({ method, rows }: Command, thrown: unknown): unknown {
   const bug = findBug(thrown);
   if (!bug || !WRITES_FROZEN.test(bug.message)) return thrown;
   const tables = rows.watch?.listReadTables() ?? [];
@@ -37,5 +37,5 @@ export function explainFrozenRow({ first, rows }: Changes, thrown: unknown): unk
   const places = [...new Set(tables.map(({ place }) => place))].join(' or ');
   const remedy = `call this.${tables[0].name}.set(key, { ...row, … }), or change a structuredClone() of it`;
   bug.message = `cannot change a frozen object, such as a row of ${places}; ${remedy}`;
-  return toRejection(bug, first.invocation.method.where);
+  return toRejection(bug, method);
 }

@@ -3,7 +3,7 @@
  *
  * Serves `ref` for one command, query or access rule. All entities of a group are in one thread and one log, so a
  * nested call is a plain call of a method. This file adds copies, access checks and limits. A command that is called
- * here joins the running transaction, and commits with it.
+ * here joins the running command, and commits with it.
  *
  * A time limit may end the user's code at any statement, also within this file, and then skips `finally` blocks. So a
  * nested call only does what its caller can undo from outside. It writes no row, evicts nothing from the cache, and
@@ -37,7 +37,7 @@ import { createQuerySources, type EntityCaller, type RefTarget, type Sources } f
 import { ABORTED } from '../fields/undo-log.js';
 import { detachError } from '../replica/common/entry-result.js';
 import type { LiveRun, PartRunner } from '../replica/live/live-run.js';
-import type { Obstacles } from '../replica/execution/obstacles.js';
+import { demand } from '../replica/execution/obstacles.js';
 import type { RegisteredMachine } from '../replica/machines/registration.js';
 import type { BoundOperation } from '../replica/registry/operation.js';
 import type { RuleRunner } from '../replica/registry/seams.js';
@@ -51,29 +51,24 @@ import {
   toRequest,
 } from './nested-requests.js';
 import { assertReachesEntity, assertReachesIndex, type PartitionedCaller } from './partitions.js';
-import { memoizeOutcome } from './protect-fields.js';
+import { type ChangeObservers, memoizeOutcome } from './protect-fields.js';
 import { type InstanceReader, readInstance } from '../replica/execution/read-instance.js';
 import { type CallSite, refuseCall } from './receivers.js';
 import { type CallContext, getSources } from '../realm/context.js';
 import { createFieldsContext } from '../fields/structured-clone.js';
 import { EntityVisit } from '../store/entities/entity-visit.js';
 import { type Predicate, takePredicate } from '../store/pages/page-scan.js';
-import type { Invocation } from '../replica/execution/invocation.js';
-import type { Changes, InstanceChange } from './changes.js';
+import type { Command, InstanceChange } from './command.js';
 import type { CommandGroup } from './group.js';
-import { type StoredEntity, updateEntries } from './records.js';
+import { addInstance, openFields, updateEntries } from './records.js';
 
-export interface OpenTransaction {
-  readonly changes: Changes;
-  /** Adds an awake entity to the changes, before its first command. */
-  join(stored: StoredEntity, invocation: Invocation): InstanceChange;
-}
+const NO_OBSERVERS: ChangeObservers = {};
 
 /** The outermost call. */
 export interface Root extends CallSite {
   readonly principal: Principal | undefined;
-  /** Set for a command. */
-  readonly obstacles?: Obstacles;
+  /** Missing for a query, and for a rule outside of a transaction. */
+  readonly command?: Command;
 }
 
 /** The method or rule that is running. */
@@ -103,7 +98,8 @@ export class NestedCalls implements EntityCaller, PartRunner, RuleRunner {
   #timeMs: number | undefined;
   /** By machine and key. Created on first use. Outlasts the runs of a method, so that each entity has one object. */
   #visits: PairMap<MachineId, string, EntityVisit> | undefined;
-  #transaction: OpenTransaction | undefined;
+  /** The command of the root, from the first run of its method on. Its access rule precedes that. */
+  #command: Command | undefined;
   /** The error that has doomed the call, or else the latest one of a nested call. */
   #failure: DecoraftError | undefined;
 
@@ -128,28 +124,35 @@ export class NestedCalls implements EntityCaller, PartRunner, RuleRunner {
    */
   get #isDoomed(): boolean {
     if (this.#failure === undefined) return false;
-    return isNotReady(this.#failure) || (this.#transaction !== undefined && !this.#frame.isInRule);
+    return isNotReady(this.#failure) || (this.#command !== undefined && !this.#frame.isInRule);
   }
 
-  /** Lets the commands that are called from now on join a transaction. Must precede each run of its method. */
-  begin(transaction: OpenTransaction): void {
-    this.#transaction = transaction;
+  /** Lets the commands that are called from now on join that of the root. Must precede each run of its method. */
+  beginRun(): void {
+    this.#command = this.#root.command;
     this.#failure = undefined;
     this.#frame = createRootFrame(this.#root);
   }
 
-  /**
-   * Runs a method that may make nested calls. If it only passes on the error of such a call, this throws that error
-   * itself, so that a client sees its code. If the call is doomed, this also throws if the method has caught the error.
-   */
+  /** Must follow a method that may have made nested calls, and caught their errors. */
+  assertNotDoomed(): void {
+    if (this.#isDoomed) throw this.#failure;
+  }
+
+  /** If a method has only passed on the error of a nested call, returns that error itself, so that a client sees its code. */
+  findReason(thrown: unknown): unknown {
+    const failure = this.#failure;
+    return failure && (thrown as Partial<Error>).cause === failure ? failure : thrown;
+  }
+
+  /** Runs a method with {@link assertNotDoomed} and {@link findReason}. */
   runMethod<Result>(method: () => Result): Result {
     try {
       const result = method();
-      if (this.#isDoomed) throw this.#failure;
+      this.assertNotDoomed();
       return result;
     } catch (thrown) {
-      const failure = this.#failure;
-      throw failure && (thrown as Partial<Error>).cause === failure ? failure : thrown;
+      throw this.findReason(thrown);
     }
   }
 
@@ -288,21 +291,21 @@ export class NestedCalls implements EntityCaller, PartRunner, RuleRunner {
     return create(this.#timeMs, this);
   }
 
-  /** @param command Missing for a query or a rule. */
+  /** @param change Missing for a query or a rule. */
   #createContext(
     machine: RegisteredMachine,
     sources: Sources,
     where: string,
-    command?: InstanceChange,
+    change?: InstanceChange,
   ): CallContext {
     const { live, tables } = this.#group;
     const context = createFieldsContext(findRealm(machine.instance), sources, where);
     context.instance = machine.instance;
-    context.command = command;
+    context.command = change;
     context.tables = this.#root.isLogged
       ? (this.#findChange(machine, machine.key)?.tables ?? tables.open(machine))
       : tables.openUnlogged(machine);
-    if (command) context.log = command.changes.first.fields.log;
+    if (change) context.log = change.command.first.fields.log;
     else context.caller = { principal: this.principal, observer: live.run };
     return context;
   }
@@ -316,7 +319,7 @@ export class NestedCalls implements EntityCaller, PartRunner, RuleRunner {
   /** Keeps the error of a nested call, as a copy that shares no object with the receiver. */
   #guard<Result>(work: () => Result): Result {
     if (this.#isDoomed) throw this.#failure;
-    const { obstacles } = this.#root;
+    const { command } = this.#root;
     this.#frame.callCount += 1;
     try {
       const { maxDepth } = this.#group.semantics.nestedCalls;
@@ -333,8 +336,7 @@ export class NestedCalls implements EntityCaller, PartRunner, RuleRunner {
       // The error of a deeper call arrives as the cause of a rejection.
       const reason = hasCode(thrown, 'CommandRejected') ? (thrown as Error).cause : thrown;
       // A timer or message then waits instead of failing.
-      if (obstacles && hasCode(reason, 'Unavailable'))
-        obstacles.transientError ??= DecoraftError.from(reason);
+      if (command && hasCode(reason, 'Unavailable')) command.transientError ??= DecoraftError.from(reason);
       const isKnown = thrown === this.#failure;
       const error = isKnown ? this.#failure! : detachError(this.#group.codec, thrown);
       if (!this.#isDoomed) this.#failure = error;
@@ -440,7 +442,7 @@ export class NestedCalls implements EntityCaller, PartRunner, RuleRunner {
     known: InstanceChange | undefined,
   ): InstanceChange {
     const { codec, semantics } = this.#group;
-    const transaction = this.#transaction!;
+    const command = this.#command!;
     const describe = (): string => `${bound.machine.name}[${JSON.stringify(key)}]`;
     // Its method may hold a value that it has read, and would then overwrite the change.
     if (known && this.#isRunning(known))
@@ -450,11 +452,15 @@ export class NestedCalls implements EntityCaller, PartRunner, RuleRunner {
     if (known?.isDestroyed) refuseCall(`this command has destroyed ${describe()}`);
     if (known) return known;
     const { maxChanged } = semantics.nestedCalls;
-    if (transaction.changes.instances.length > maxChanged)
+    if (command.instances.length > maxChanged)
       refuseCall(`one command may change ${maxChanged} other entities; use this.sendEach for more`);
     const visit = this.#visit(bound.machine, key);
     visit.beforeChange();
-    return transaction.join(visit, { method: bound, key, args: codec.encode(args) });
+    const call = { operation: bound, machine: visit.entity.machine!, args: codec.encode(args) };
+    command.onJoined?.(call.machine);
+    const change = addInstance(command, call, visit, NO_OBSERVERS);
+    openFields(change);
+    return change;
   }
 
   #isRunning({ machine }: InstanceChange): boolean {
@@ -491,7 +497,7 @@ export class NestedCalls implements EntityCaller, PartRunner, RuleRunner {
       where,
       live.observe(machine),
       read,
-      this.#root.obstacles ? undefined : proxies,
+      this.#root.command ? undefined : proxies,
     );
   }
 
@@ -518,9 +524,7 @@ export class NestedCalls implements EntityCaller, PartRunner, RuleRunner {
   }
 
   #findChange(machine: RegisteredMachine, key: string | undefined): InstanceChange | undefined {
-    return this.#transaction?.changes.instances.find((change) =>
-      isSameInstance(change.machine, machine, key),
-    );
+    return this.#command?.instances.find((change) => isSameInstance(change.machine, machine, key));
   }
 
   #exists(receiver: RegisteredMachine, key: string): boolean {
@@ -528,7 +532,7 @@ export class NestedCalls implements EntityCaller, PartRunner, RuleRunner {
     live.dependOnEntity(receiver.id, key);
     const change = this.#findChange(receiver, key);
     // A nested command may have created or destroyed the entity. The store only shows that after the commit.
-    if (change && change !== change.changes.first) return !change.isDestroyed;
+    if (change && change !== change.command.first) return !change.isDestroyed;
     if (!isSameInstance(this.#root.machine, receiver, key)) return this.#visit(receiver, key).exists;
     // The visit of the root is not kept, because the root has its own place in the cache.
     return machines.getInstances(receiver.id).keys!.visit(key).exists;
@@ -539,12 +543,12 @@ export class NestedCalls implements EntityCaller, PartRunner, RuleRunner {
   }
 
   #wake(bound: BoundOperation, key: string): RegisteredMachine {
-    const { isLogged, machine: root, obstacles } = this.#root;
+    const { command, isLogged, machine: root } = this.#root;
     this.#group.live.dependOnEntity(bound.machine.id, key);
     if (isSameInstance(root, bound.machine, key)) return root;
     const visit = this.#visit(bound.machine, key);
     // The next release may be able to wake it, so a timer or message waits.
-    const machine = obstacles ? obstacles.demand(() => visit.wake()) : visit.wake();
+    const machine = command ? demand(command, () => visit.wake()) : visit.wake();
     if (isLogged) machine.pending.reset(machine.instance);
     return machine;
   }
@@ -569,12 +573,12 @@ export class NestedCalls implements EntityCaller, PartRunner, RuleRunner {
 
   /** The index shows the commands that have returned within this run. Running ones still have their old entries. */
   #openIndex({ machine, name, where }: BoundOperation) {
-    return this.#group.indexes.machines.get(machine.id)!.open(name, where, this.#transaction?.changes.rows);
+    return this.#group.indexes.machines.get(machine.id)!.open(name, where, this.#command?.rows);
   }
 }
 
-function createRootFrame({ isLogged, machine, obstacles }: Root): Frame {
-  const kind = obstacles ? 'command' : 'query';
+function createRootFrame({ command, isLogged, machine }: Root): Frame {
+  const kind = command ? 'command' : 'query';
   return {
     machine,
     isLogged,

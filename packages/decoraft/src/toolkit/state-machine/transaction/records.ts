@@ -1,10 +1,13 @@
-/** The record of an entity within a transaction. Only the commit changes its header. */
+/** Adds instances to a command. Only the commit changes the header of an entity's record. */
 import type { SessionId } from '../../protocol/index.js';
+import { hashKey } from '../fields/read-trace.js';
+import type { InstanceCall } from '../replica/execution/command-method.js';
 import { type Entries, NO_ENTRIES } from '../replica/common/stored-entries.js';
 import type { Entity } from '../store/entities/entity.js';
 import type { EntityStore } from '../store/entities/entity-store.js';
 import { MeteredCommand } from '../store/entities/meter.js';
-import type { InstanceChange } from './changes.js';
+import type { Command, InstanceChange } from './command.js';
+import { type ChangeObservers, CheckpointedFields, LoggedFields } from './protect-fields.js';
 
 export interface StoredEntity {
   readonly store: EntityStore;
@@ -24,32 +27,53 @@ export interface RecordChange {
   entries: Entries;
 }
 
+/**
+ * Adds an awake instance to the run of a command. {@link openFields} must follow. For a nested call, this runs within the
+ * user's code, which a time limit may end at any statement. So the means to undo precede all that needs them.
+ */
+export function addInstance(
+  command: Command,
+  call: InstanceCall,
+  stored: StoredEntity | undefined,
+  observers: ChangeObservers,
+): InstanceChange {
+  const Fields = command.hasLogs ? LoggedFields : CheckpointedFields;
+  const change = command.add(call);
+  change.record = stored && openRecord(change, stored);
+  change.fields = new Fields(call.machine, observers, command.group.proxies);
+  return change;
+}
+
+export function openFields({ command, fields, group, machine, record }: InstanceChange): void {
+  fields.log?.open();
+  // New fields may differ because of their code, and the digest does not show that yet.
+  if (!command.hasLogs || record?.hasNewFields) return;
+  fields.log?.traceReads(group.calls.digest.reads, machine.id ^ hashKey(machine.key ?? ''));
+}
+
 /** Must precede the first command. The entity must be awake. */
 export function openRecord(change: InstanceChange, stored: StoredEntity): RecordChange {
-  const { group, invocation, machine, obstacles, position, tables } = change;
+  const { argumentBytes, command, group, isNested, machine, tables } = change;
   const { entity, store } = stored;
   const { exists, header } = entity;
   const { version } = store;
   const session =
-    machine.instance.sessionEnded && position.cause !== 'session-end' ? position.session : undefined;
+    machine.instance.sessionEnded && command.cause !== 'session-end' ? command.session : undefined;
   const addsSession = session !== undefined && !header.sessions.includes(session);
-  const argumentBytes = invocation.args.length;
-  const { quotas } = group;
-  const entriesBefore = exists ? store.indexer.selectActive(header.entries) : undefined;
   return {
     stored,
     hasNewFields: !exists || header.version !== version,
     newSession: addsSession ? session : undefined,
     charge:
-      (header.meter ?? position.principal?.quotas) &&
+      (header.meter ?? command.principal?.quotas) &&
       new MeteredCommand({
-        quotas,
+        quotas: group.quotas,
         entity,
-        entriesBefore,
+        entriesBefore: exists ? store.indexer.selectActive(header.entries) : undefined,
         tables,
         version: store.behaviour,
-        position,
-        obstacles,
+        command,
+        isNested,
         argumentBytes,
         addsSession,
       }),
@@ -58,16 +82,16 @@ export function openRecord(change: InstanceChange, stored: StoredEntity): Record
 }
 
 /** Runs the index methods. Follows each command, while its fields can still be undone. */
-export function updateEntries({ changes, isDestroyed, machine, record }: InstanceChange): void {
+export function updateEntries({ command, isDestroyed, machine, record }: InstanceChange): void {
   if (!record) return;
   const { entity, store } = record.stored;
   const entries = isDestroyed ? NO_ENTRIES : store.indexer.read(machine);
-  store.indexer.update(changes.rows, entity.key, record.entries, entries);
+  store.indexer.update(command.rows, entity.key, record.entries, entries);
   record.entries = entries;
 }
 
 export function commitRecord(change: InstanceChange, record: RecordChange): void {
-  const { fields, group, invocation, isDestroyed, machine, newOwner } = change;
+  const { argumentBytes, fields, group, isDestroyed, machine, newOwner } = change;
   const { entity, store } = record.stored;
   const { header } = entity;
   const hasKnownWrites = entity.exists && !isDestroyed;
@@ -77,6 +101,6 @@ export function commitRecord(change: InstanceChange, record: RecordChange): void
   header.meter = record.charge?.commit();
   header.owner = newOwner ?? header.owner;
   if (record.newSession !== undefined) header.sessions = [...header.sessions, record.newSession];
-  entity.footprint.addArguments(invocation.args.length);
+  entity.footprint.addArguments(argumentBytes);
   store.commit(entity);
 }

@@ -110,7 +110,7 @@ export class KeyedCommands implements ReplicaFeature {
     };
     const { commands } = this.#core;
     const method = { machine, name, where, observer: undefined, run };
-    commands.execute({ method, key: undefined, args: NO_BYTES }, position);
+    commands.execute(method, position);
   }
 
   /** Whether a call has an idempotency key that the principal has used before. Throws for a malformed one. */

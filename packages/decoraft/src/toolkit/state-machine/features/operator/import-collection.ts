@@ -93,7 +93,7 @@ export class ImportedCollection {
       observer: undefined,
       run,
     };
-    commands.execute({ method, key: undefined, args: NO_BYTES }, position);
+    commands.execute(method, position);
   }
 
   /** Returns a session that holds something in the machine, or receives its events. */

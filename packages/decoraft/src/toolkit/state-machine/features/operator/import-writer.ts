@@ -9,7 +9,7 @@ import {
   type ImportStatus,
 } from '../../../protocol/index.js';
 import type { ValueCodec } from '../../api/machine.js';
-import type { EditedInstance } from '../../replica/execution/invocation.js';
+import type { EditedInstance } from '../../replica/execution/command-method.js';
 import type { ActivatedOperations } from '../../replica/machines/machine-versions.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import type { Timer, TimerStore } from '../../replica/timers/timers.js';

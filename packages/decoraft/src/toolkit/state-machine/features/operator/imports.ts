@@ -40,7 +40,7 @@ import { getRunning } from '../../api/machine.js';
 import type { Address } from '../../replica/common/delivery.js';
 import type { CommandPosition } from '../../replica/common/position.js';
 import { createSection, type Section } from '../../replica/common/sections.js';
-import type { EditedInstance } from '../../replica/execution/invocation.js';
+import type { EditedInstance } from '../../replica/execution/command-method.js';
 import { decodeCall, getOperation } from '../../replica/machines/decode-call.js';
 import type { CallTable, RegisteredMachine } from '../../replica/machines/registration.js';
 import type {
@@ -229,7 +229,7 @@ export class Imports implements ReplicaFeature {
       edit,
       run,
     };
-    const result = commands.execute({ method, key, args: call.args }, position);
+    const result = commands.execute(method, position, key, call.args);
     // The clock of the dumped cluster may have been ahead.
     const timeMs = Math.max(position.time, origin?.dumpedMs ?? 0);
     if (bookkeeping) this.#commit({ machine: machine.id, key }, bookkeeping, timeMs);

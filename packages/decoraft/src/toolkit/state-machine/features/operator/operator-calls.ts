@@ -23,7 +23,7 @@ import {
   toJson,
 } from '../../../protocol/index.js';
 import { decodeCall, getOperation } from '../../replica/machines/decode-call.js';
-import type { CommandMethod } from '../../replica/execution/invocation.js';
+import type { CommandMethod } from '../../replica/execution/command-method.js';
 import { toErrorOutcome } from '../../replica/common/entry-result.js';
 import type { CallTable, RegisteredMachine } from '../../replica/machines/registration.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
@@ -208,7 +208,7 @@ export class OperatorCalls implements ReplicaFeature {
         observer: undefined,
         run,
       };
-      const result = commands.execute({ method, key, args: call.args }, position);
+      const result = commands.execute(method, position, key, call.args);
       this.#report(`edited ${where}`, { machine: machine.id, key }, principal);
       return result;
     });

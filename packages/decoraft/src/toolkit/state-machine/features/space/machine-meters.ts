@@ -85,7 +85,7 @@ export function weighAtOnce(machine: RegisteredMachine): number {
 interface ChargeOptions {
   readonly quotas: GroupLedger;
   readonly meters: Map<MachineId, MachineMeter>;
-  readonly transaction: BegunCommand;
+  readonly command: BegunCommand;
 }
 
 /** The charge for one command. It changes no meter before {@link commit}. */
@@ -100,40 +100,39 @@ class Charge implements CommandMeter {
 
   /** @throws ShortageError If the class declares that the command adds data, and the user has no room. */
   constructor(options: ChargeOptions) {
-    const { quotas, transaction } = options;
-    const { machine, obstacles, position } = transaction;
-    const { args, method } = transaction.invocation;
-    const rules = position.semantics.machineMeters;
+    const { quotas, command } = options;
+    const { args, machine, operation } = command;
+    const rules = command.semantics.machineMeters;
     this.#options = options;
-    this.#user = getUser(position.principal) ?? NO_USER;
+    this.#user = getUser(command.principal) ?? NO_USER;
     if (machine.isTransactional) {
-      if (!position.principal?.quotas) return;
-      const quota = getMachineQuota(position.principal.quotas);
+      if (!command.principal?.quotas) return;
+      const quota = getMachineQuota(command.principal.quotas);
       // An object that is removed in one place may remain in another. If that has misled the observer for
       // long, only the whole state shows whether a command adds data.
       // `sessionEnded()` is never refused, and must not risk its time limit for a copy of the state.
       this.needsCheckpoint =
-        position.cause !== 'session-end' &&
+        command.cause !== 'session-end' &&
         quotas.getUsed(this.#user, 'machineBytes') > rules.exactOverdraft * quota;
       this.observer = new GrowthObserver(machine.instance);
       return;
     }
-    const addsData = claimsRoom(machine.instance, method.name) || machine.addsData.get(method.name);
+    const addsData = claimsRoom(machine.instance, operation.name) || machine.addsData.get(operation.name);
     if (!addsData) return;
     this.#addedBytes = rules.commandBytes + args.length;
-    const shortage = quotas.findShortage(obstacles.claimant, 'machineBytes', this.#addedBytes);
+    const shortage = quotas.findShortage(command, 'machineBytes', this.#addedBytes);
     if (shortage) throw new ShortageError(shortage);
   }
 
   beforeCheckpoint(): void {
-    const { machine } = this.#options.transaction;
+    const { machine } = this.#options.command;
     if (this.needsCheckpoint) this.#fieldBytesBefore = weighAtOnce(machine);
     // Another replica may have run this command with its undo log, so the exact size must not count.
     else if (this.observer) this.#countWithoutLog = observeWithoutLog(machine.instance);
   }
 
   measure(log?: UndoLog): void {
-    const { machine } = this.#options.transaction;
+    const { machine } = this.#options.command;
     const { meters } = this.#options;
     if (this.#fieldBytesBefore !== undefined) {
       this.#addedBytes = weighAtOnce(machine) - this.#fieldBytesBefore;
@@ -145,20 +144,19 @@ class Charge implements CommandMeter {
   }
 
   verify(rowBytes: number): number {
-    const { obstacles } = this.#options.transaction;
-    const { quotas } = this.#options;
+    const { command, quotas } = this.#options;
     const shortage =
-      quotas.findShortage(obstacles.claimant, 'machineBytes', this.#addedBytes) ??
-      quotas.findShortage(obstacles.claimant, 'storedBytes', rowBytes);
+      quotas.findShortage(command, 'machineBytes', this.#addedBytes) ??
+      quotas.findShortage(command, 'storedBytes', rowBytes);
     if (!shortage) return this.#addedBytes;
-    obstacles.shortage = shortage;
+    command.shortage = shortage;
     throw new ShortageError(shortage);
   }
 
   commit(rowBytes: number): void {
-    const { invocation, machine, position } = this.#options.transaction;
-    const { meters, quotas } = this.#options;
-    const rules = position.semantics.machineMeters;
+    const { command, meters, quotas } = this.#options;
+    const { args, machine } = command;
+    const rules = command.semantics.machineMeters;
     const addedBytes = this.#addedBytes;
     let meter = meters.get(machine.id);
     if (!meter) {
@@ -167,10 +165,10 @@ class Charge implements CommandMeter {
       meters.set(machine.id, meter);
     }
     meter.commands += 1;
-    meter.writes.add(this.#user, Math.max(rules.commandBytes + invocation.args.length, Math.abs(addedBytes)));
+    meter.writes.add(this.#user, Math.max(rules.commandBytes + args.length, Math.abs(addedBytes)));
     meter.bytes += meter.fields.add(this.#user, addedBytes);
     if (rowBytes !== 0) relieve(meter.rows, meter.rows.add(this.#user, rowBytes) - rowBytes, meter.rows);
-    if (addedBytes > 0 && quotas.getFraction(position.principal, 'machineBytes', 0) > rules.urgentFraction)
+    if (addedBytes > 0 && quotas.getFraction(command.principal, 'machineBytes', 0) > rules.urgentFraction)
       meter.urgentBytes = meter.fields.total;
   }
 }
@@ -200,13 +198,12 @@ export class MachineMeters implements ReplicaFeature {
     return this.#core.semantics.machineMeters;
   }
 
-  readonly openMeter = (transaction: BegunCommand): CommandMeter | undefined => {
-    const { machine, position } = transaction;
+  readonly openMeter = (command: BegunCommand): CommandMeter | undefined => {
+    const { machine } = command;
     const meters = this.#meters;
-    if (machine.key !== undefined || !(position.principal?.quotas ?? meters.has(machine.id)))
-      return undefined;
+    if (machine.key !== undefined || !(command.principal?.quotas ?? meters.has(machine.id))) return undefined;
     if (isSystemMachine(machine.id)) return undefined;
-    return new Charge({ quotas: this.#core.quotas, meters, transaction });
+    return new Charge({ quotas: this.#core.quotas, meters, command });
   };
 
   get nextDueMs(): number {

@@ -28,9 +28,8 @@ import type { KeyedCommands } from '../keys/keyed-commands.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import { weighAtOnce } from './machine-meters.js';
 import { GrowthObserver } from './growth.js';
-import { Obstacles } from '../../replica/execution/obstacles.js';
-import type { InstanceChange } from '../../transaction/changes.js';
-import { type Rehearsal, Transaction } from '../../transaction/transaction.js';
+import { Command, type InstanceChange } from '../../transaction/command.js';
+import { type Rehearsal, rehearse } from '../../transaction/pipeline.js';
 
 /** Describes a command that adds data, or may add data. */
 export interface Growth {
@@ -109,8 +108,8 @@ function examine(candidate: Candidate): Finding {
 /** Throws what the command throws. */
 function tryApproaches({ args, bound, core, position }: Candidate): Finding {
   const { instances } = bound;
-  const invocation = bound.toInvocation(args);
-  const { key } = invocation;
+  const command = new Command(core, position).admitBound(bound, args);
+  const { key } = command;
   // `exists` throws for a key that a split has moved. It must be called before the declaration is used: such a command
   // must enter the log even if it adds data, because its reply tells the client the new group of the key.
   const isMissing = instances.keys?.exists(key) === false;
@@ -119,9 +118,10 @@ function tryApproaches({ args, bound, core, position }: Candidate): Finding {
   if (isDeclaredToAdd !== undefined) return isDeclaredToAdd || createsEntity ? ADDS_DATA : ADDS_NOTHING;
   if (isMissing && bound.needsEntity) return ADDS_NOTHING;
   if (!bound.machine.isTransactional) return createsEntity ? ADDS_DATA : UNKNOWN;
-  const machine = instances.read(key);
-  const growth = new GrowthObserver(machine.instance);
-  const finding = new Transaction(core, machine, invocation, new Obstacles(position)).rehearse(
+  command.machine = instances.read(key);
+  const growth = new GrowthObserver(command.machine.instance);
+  const finding = rehearse(
+    command,
     createRehearsal(core, ({ fields: { log }, timers }) =>
       createsEntity || !log ? Infinity : growth.countBytes(log, timers.requestedArguments),
     ),
@@ -135,7 +135,9 @@ function tryApproaches({ args, bound, core, position }: Candidate): Finding {
     core,
     (change) => weighAtOnce(copy) + countRequestedBytes(change) - bytesBefore,
   );
-  return new Transaction(core, copy, invocation, new Obstacles(position)).rehearse(rehearsal) ?? UNKNOWN;
+  const onCopy = new Command(core, position).admit(bound, key, args);
+  onCopy.machine = copy;
+  return rehearse(onCopy, rehearsal) ?? UNKNOWN;
 }
 
 /**

@@ -1,23 +1,21 @@
 import { NO_BYTES, type Principal } from '../../../base/index.js';
-import type { Call, EventPosition, MachineId, Outcome, SessionId } from '../../../protocol/index.js';
+import type { Call, EventPosition, Outcome, SessionId } from '../../../protocol/index.js';
 import { type LogEntry, SUSPENDED, toErrorOutcome } from '../common/entry-result.js';
 import type { RegisteredMachine } from '../machines/registration.js';
-import type { CommandCause, DeliveryOutcome, Message } from '../common/delivery.js';
+import type { CommandCause, DeliveryOutcome, Message, NewMessage } from '../common/delivery.js';
 import type { PausableWork } from '../common/pausable.js';
 import type { Session } from '../sessions/sessions.js';
 import { ShortageError } from '../common/shortage.js';
 import type { MachineDispatcher } from '../registry/machine-dispatcher.js';
-import { type BoundOperation, callHook, describeCommand } from '../registry/operation.js';
+import { type BoundOperation, callHook } from '../registry/operation.js';
 import type { CommandPosition } from '../common/position.js';
-import type { CommandMethod, Invocation } from '../execution/invocation.js';
-import { createRecord } from '../../transaction/create-record.js';
-import { Transaction } from '../../transaction/transaction.js';
+import type { CommandMethod } from '../execution/command-method.js';
+import { findObstacle } from '../execution/obstacles.js';
 import { CallFailed } from '../execution/user-calls.js';
-import { BuiltinCommand } from '../../transaction/builtin.js';
-import type { Changes } from '../../transaction/changes.js';
+import { Command } from '../../transaction/command.js';
 import { announce } from '../../transaction/commit.js';
-import type { CommandGroup, NestedChangeListener } from '../../transaction/group.js';
-import { Obstacles } from '../execution/obstacles.js';
+import type { ChangeListeners, CommandGroup } from '../../transaction/group.js';
+import { runCommand } from '../../transaction/pipeline.js';
 
 /**
  * Receives each command of a client, timer or message after its run. Must not throw or touch the state.
@@ -33,8 +31,6 @@ export type CommandListener = (
 
 type EntryPosition = Pick<CommandPosition, 'index' | 'term' | 'time' | 'seed' | 'ordinals'>;
 
-type CommandBody = (bound: BoundOperation, args: Uint8Array, obstacles: Obstacles) => Outcome;
-
 /** For runs whose results are discarded. */
 const TRIAL_SEED = new Uint8Array(16);
 
@@ -44,19 +40,17 @@ interface Core extends CommandGroup {
   readonly options: CommandListeners;
 }
 
-export interface CommandListeners extends NestedChangeListener {
+export interface CommandListeners extends ChangeListeners {
   readonly onCommand?: CommandListener;
-  /** Called before a command runs on a machine, or on its instance with this key. Must not throw. */
-  readonly beforeChange?: (machine: MachineId, key: string | undefined) => void;
 }
 
 /**
  * Runs the commands of one entry: those of due timers first, then those in the entry or the `sessionEnded()`
- * methods, then messages. Each has its own {@link Transaction}.
+ * methods, then messages. It admits each to the pipeline of `transaction/pipeline.ts`, and turns the result into an outcome.
  */
 export class CommandRunner {
   /** Set by a replay. Receives each command or hook that has succeeded. Must not throw or touch the state. */
-  afterChange: ((changes: Changes) => void) | undefined;
+  afterChange: ((command: Command) => void) | undefined;
   readonly #core: Core;
   #entry: EntryPosition = {
     seed: TRIAL_SEED,
@@ -92,24 +86,22 @@ export class CommandRunner {
 
   /** Runs the command of a client. Its errors are part of the outcome. */
   run(call: Call, session: SessionId | undefined, principal: Principal | undefined): Outcome {
-    const system = this.#core.features.calls.get(call.machine);
-    return system ? system.run(call, session, principal) : this.runWith(this.#call, call, session, principal);
-  }
-
-  /** Like {@link run}, with `body` in place of the machine's method. */
-  runWith(body: CommandBody, call: Call, session?: SessionId, principal?: Principal): Outcome {
-    const { codec, dispatcher, options } = this.#core;
-    const position = this.nextPosition(session, principal);
-    const obstacles = new Obstacles(position);
+    const { codec, dispatcher, features, options } = this.#core;
+    const system = features.calls.get(call.machine);
+    if (system) return system.run(call, session, principal);
+    const command = new Command(this.#core, this.nextPosition(session, principal));
     let outcome: Outcome;
     try {
-      const bound = dispatcher.resolve('cmd', call);
-      outcome = body(bound, call.args, obstacles);
+      runCommand(command.admitBound(dispatcher.resolve('cmd', call), call.args));
+      const value = this.#reply(command);
+      const { ownership } = features;
+      const rangeSlots = ownership.hasNeighbours && ownership.findSpreadSlots(listMessages(command));
+      outcome = rangeSlots ? { kind: 'value', value, rangeSlots } : { kind: 'value', value };
     } catch (thrown) {
       if (thrown === SUSPENDED) throw thrown;
-      outcome = toErrorOutcome(codec, obstacles.findError() ?? thrown);
+      outcome = toErrorOutcome(codec, findObstacle(command) ?? thrown);
     }
-    options.onCommand?.(call, position, outcome, obstacles.hasAny);
+    options.onCommand?.(call, command, outcome, Boolean(command.transientError ?? command.shortage));
     return outcome;
   }
 
@@ -118,42 +110,28 @@ export class CommandRunner {
     const { codec, dispatcher, options } = this.#core;
     const cause = message.timer === undefined ? 'message' : 'timer';
     const position = this.nextPosition(undefined, message.principal, cause, { message, hasFullLimit });
-    const obstacles = new Obstacles(position);
+    const command = new Command(this.#core, position);
     let bound: BoundOperation | undefined;
     try {
       bound = dispatcher.resolve('cmd', message);
-      const value = this.execute(bound.toInvocation(message.args), position, obstacles);
-      options.onCommand?.(message, position, { kind: 'value', value });
+      const value = this.#execute(command.admitBound(bound, message.args));
+      options.onCommand?.(message, command, { kind: 'value', value });
       return { kind: 'succeeded', result: value };
     } catch (thrown) {
       if (thrown === SUSPENDED) throw thrown;
-      const reason = obstacles.findError() ?? thrown;
+      const reason = findObstacle(command) ?? thrown;
       const error = toErrorOutcome(codec, reason);
       if (reason instanceof ShortageError)
-        return { kind: 'no-room', error, shortage: reason.shortage, nextPayer: obstacles.nextPayer };
+        return { kind: 'no-room', error, shortage: reason.shortage, nextPayer: command.nextPayer };
       // A valid call only fails before its start if its instance cannot run yet.
-      const isTransient = obstacles.hasBegun
-        ? obstacles.transientError !== undefined
+      const isTransient = command.hasBegun
+        ? command.transientError !== undefined
         : !(thrown instanceof CallFailed) && bound?.accepts(message.args) === true;
       if (isTransient) return { kind: 'transient', error };
-      options.onCommand?.(message, position, error);
+      options.onCommand?.(message, command, error);
       return { kind: 'failed', error, thrown };
     }
   }
-
-  readonly #call: CommandBody = (bound, args, obstacles) => {
-    const { ownership } = this.#core.features;
-    const { instances, result: value } = this.#transact(
-      bound.toInvocation(args),
-      obstacles.position,
-      obstacles,
-    );
-    if (!ownership.hasNeighbours) return { kind: 'value', value };
-    const rangeSlots = ownership.findSpreadSlots(
-      instances.flatMap(({ requests }) => requests?.messages ?? []),
-    );
-    return rangeSlots ? { kind: 'value', value, rangeSlots } : { kind: 'value', value };
-  };
 
   /**
    * Calls `sessionEnded()` of every machine, starting with the first one that has not released everything.
@@ -191,16 +169,14 @@ export class CommandRunner {
         codec.encode(callHook(self, 'sessionEnded', [session, limit]) === 'more' ? 'more' : undefined),
     };
     const position = this.nextPosition(session, principal, 'session-end');
-    const obstacles = new Obstacles(position);
+    const command = new Command(this.#core, position).admit(method, key, NO_BYTES);
     try {
-      const result = quotas.runDeferred(principal, 'releases', () =>
-        this.execute({ method, key, args: NO_BYTES }, position, obstacles),
-      );
+      const result = quotas.runDeferred(principal, 'releases', () => this.#execute(command));
       return codec.decode(result) === 'more';
     } catch (thrown) {
       if (thrown === SUSPENDED) throw thrown;
       // The receiver of a nested call is not deployed yet. Without another try, the session would hold its items forever.
-      if (obstacles.transientError?.code === 'Unavailable') return true;
+      if (command.transientError?.code === 'Unavailable') return true;
       const { code, message } = toErrorOutcome(codec, thrown);
       const { index } = position;
       effects.addEffects([
@@ -247,38 +223,26 @@ export class CommandRunner {
 
   /** Runs a command or hook as the call of the current step. Returns its result, or throws its error. */
   execute(
-    invocation: Invocation,
+    method: CommandMethod,
     position: CommandPosition,
-    obstacles = new Obstacles(position),
+    key?: string,
+    args: Uint8Array = NO_BYTES,
   ): Uint8Array {
-    return this.#transact(invocation, position, obstacles).result;
+    return this.#execute(new Command(this.#core, position).admit(method, key, args));
   }
 
-  #transact(invocation: Invocation, position: CommandPosition, obstacles: Obstacles): Changes {
-    const core = this.#core;
-    const { args, key, method } = invocation;
-    const { id } = method.machine;
-    core.options.beforeChange?.(id, key);
-    core.rows.cache.trim();
-    const store = core.entities.stores.get(id);
-    const stored = store && { store, entity: store.load(key) };
-    // Before the call, because a split must note the key also on the replicas that skip the call.
-    stored?.store.prepareChange(stored.entity);
-    const changes = core.calls.runLogged(describeCommand(method, key, args, position), () => {
-      if (method.edit && stored?.entity.exists === false)
-        return createRecord(core, stored, invocation, obstacles);
-      const machine = stored ? stored.store.wake(stored.entity) : core.machines.find(id)!.active;
-      obstacles.hasBegun = true;
-      const Runner = machine.isTransactional ? Transaction : BuiltinCommand;
-      const command = new Runner(core, machine, invocation, obstacles);
-      // An entity reports its own changes, by the names of its fields.
-      const watched = stored ? undefined : core.live.find(id);
-      return watched
-        ? watched.runCommand(machine, (writes) => command.run(stored, writes))
-        : command.run(stored);
-    });
-    this.afterChange?.(changes);
-    announce(changes);
-    return changes;
+  #execute(command: Command): Uint8Array {
+    runCommand(command);
+    return this.#reply(command);
+  }
+
+  /** Publishes the events of a command that has committed, and returns its result. */
+  #reply(command: Command): Uint8Array {
+    this.afterChange?.(command);
+    announce(command);
+    return command.result;
   }
 }
+
+const listMessages = ({ instances }: Command): readonly NewMessage[] =>
+  instances.flatMap(({ requests }) => requests?.messages ?? []);

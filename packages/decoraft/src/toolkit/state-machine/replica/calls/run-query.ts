@@ -34,7 +34,7 @@ import type { PartRunner } from '../live/live-run.js';
 import type { Part } from '../live/memos.js';
 import { getAudience } from '../live/viewpoint.js';
 import { type BoundOperation, describeCommand } from '../registry/operation.js';
-import type { CommandObserver } from '../execution/invocation.js';
+import type { CommandObserver } from '../execution/command-method.js';
 import { CallFailed, type UserCall, type UserCalls } from '../execution/user-calls.js';
 import { reportBug } from '../../fields/bugs.js';
 import { findLineOfWrite } from '../../fields/read-only/read-only-run.js';

@@ -24,6 +24,4 @@ export interface CommandPosition {
   readonly message?: Partial<Message> | undefined;
   /** See `UserCall.hasFullLimit`. */
   readonly hasFullLimit?: boolean | undefined;
-  /** Set for a command that another entity has called with `ref`. */
-  readonly isNested?: boolean | undefined;
 }

@@ -4,9 +4,9 @@
  * Some checks of a running command may pass later. There are two kinds:
  *
  * - The group has no room for a message or timer. The method does not notice that, and runs to its end, because only
- *   then is the size of the whole command known. {@link Obstacles.shortage} keeps it: see `common/shortage.ts`.
+ *   then is the size of the whole command known. {@link ObstructedCommand.shortage} keeps it: see `common/shortage.ts`.
  * - The method cannot continue: the receiver of a message or of a nested call is not deployed yet. The method
- *   may catch or wrap such an error, so {@link Obstacles.transientError} keeps the first one.
+ *   may catch or wrap such an error, so {@link ObstructedCommand.transientError} keeps the first one.
  *
  * The cause of the command decides what follows:
  *
@@ -21,11 +21,11 @@ import type { CommandPosition } from '../common/position.js';
 
 /** The parts of a command that decide about its limits. */
 export interface Claimant extends Pick<CommandPosition, 'cause' | 'principal'> {
-  readonly cleanup?: Obstacles['cleanup'];
+  readonly cleanup?: ObstructedCommand['cleanup'];
 }
 
-/** The obstacles of one transaction. They outlast its rollback, because they decide what follows. */
-export class Obstacles {
+/** The members of `Command` that keep its obstacles. They outlast its rollback, because they decide what follows. */
+export interface ObstructedCommand extends CommandPosition {
   /** The first transient error that the command has met. */
   transientError: DecoraftError | undefined;
   /** Set if the group has no room for the messages or timers of the command. */
@@ -40,57 +40,43 @@ export class Obstacles {
   /** Set if the command has scheduled a timer that a shared account pays for, and has room for: see `attribute`. */
   nextPayer: string | undefined;
   /** A machine without rollback cannot run its command again, so its method receives each error at once. */
-  canRollBack = true;
-  /** False if the command has failed before its instance was awake. */
-  hasBegun = false;
-  readonly position: CommandPosition;
+  readonly canRollBack: boolean;
+}
 
-  constructor(position: CommandPosition) {
-    this.position = position;
+/** Runs a check whose error is transient, and keeps that error. */
+export function demand<Result>(command: ObstructedCommand, check: () => Result): Result {
+  try {
+    return check();
+  } catch (thrown) {
+    if (command.canRollBack) command.transientError ??= DecoraftError.from(thrown);
+    throw thrown;
   }
+}
 
-  get hasAny(): boolean {
-    return this.transientError !== undefined || this.shortage !== undefined;
-  }
+/**
+ * Makes the command fail at its end, if a check has found a shortage.
+ *
+ * @throws ShortageError If the command is too large already, or if its machine has no rollback.
+ */
+export function noteShortage(command: ObstructedCommand, shortage: Shortage | undefined): void {
+  if (!shortage) return;
+  if (!command.canRollBack) throw new ShortageError(shortage);
+  // The latest shortage includes all that the command has requested before.
+  if (!command.shortage?.isTooLarge) command.shortage = shortage;
+  if (command.shortage.isTooLarge) throw new ShortageError(command.shortage);
+}
 
-  get claimant(): Claimant & Pick<CommandPosition, 'semantics'> {
-    const { cause, principal, semantics } = this.position;
-    return { cause, principal, semantics, cleanup: this.cleanup };
-  }
+/** Whether an error is transient, or due to a limit. The command must not store such an error as an outcome. */
+export function isTransient({ transientError }: ObstructedCommand, thrown: unknown): boolean {
+  return thrown instanceof ShortageError || thrown === transientError;
+}
 
-  /** Runs a check whose error is transient, and keeps that error. */
-  demand<Result>(check: () => Result): Result {
-    try {
-      return check();
-    } catch (thrown) {
-      if (this.canRollBack) this.transientError ??= DecoraftError.from(thrown);
-      throw thrown;
-    }
-  }
-
-  /**
-   * Makes the command fail at its end, if a check has found a shortage.
-   *
-   * @throws ShortageError If the command is too large already, or if its machine has no rollback.
-   */
-  noteShortage(shortage: Shortage | undefined): void {
-    if (!shortage) return;
-    if (!this.canRollBack) throw new ShortageError(shortage);
-    // The latest shortage includes all that the command has requested before.
-    if (!this.shortage?.isTooLarge) this.shortage = shortage;
-    if (this.shortage.isTooLarge) throw new ShortageError(this.shortage);
-  }
-
-  /** Whether an error is transient, or due to a limit. The command must not store such an error as an outcome. */
-  isTransient(thrown: unknown): boolean {
-    return thrown instanceof ShortageError || thrown === this.transientError;
-  }
-
-  /** Returns the error with which the command fails, whatever its method has returned or thrown. */
-  findError(): DecoraftError | undefined {
-    const { shortage, transientError } = this;
-    const { cause } = this.position;
-    if (transientError && (cause === 'message' || cause === 'timer')) return transientError;
-    return shortage && new ShortageError(shortage);
-  }
+/** Returns the error with which the command fails, whatever its method has returned or thrown. */
+export function findObstacle({
+  cause,
+  shortage,
+  transientError,
+}: ObstructedCommand): DecoraftError | undefined {
+  if (transientError && (cause === 'message' || cause === 'timer')) return transientError;
+  return shortage && new ShortageError(shortage);
 }

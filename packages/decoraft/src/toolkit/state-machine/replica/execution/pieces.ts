@@ -9,7 +9,7 @@ import { DecoraftError, getMachineQuota } from '../../../base/index.js';
 import { isHook } from '../common/delivery.js';
 import type { CommandPosition } from '../common/position.js';
 import type { QuotaWarnings } from '../common/quota-warnings.js';
-import type { Obstacles } from './obstacles.js';
+import type { ObstructedCommand } from './obstacles.js';
 
 /** Returns the limits `commandBytes` and `entityBytes`, which are equal; Infinity for a principal without quotas. */
 export function getMaxPieceBytes({ principal, semantics }: CommandPosition): number {
@@ -19,14 +19,14 @@ export function getMaxPieceBytes({ principal, semantics }: CommandPosition): num
 }
 
 /** Accepted work has the same overdraft as for a quota. */
-function getAllowedBytes({ cleanup, position }: Obstacles): number {
-  const { cause, semantics } = position;
-  return getMaxPieceBytes(position) * semantics.quotas.stopsAt[cleanup || isHook(cause) ? 'cleanup' : cause];
+function getAllowedBytes(command: ObstructedCommand): number {
+  const { cause, cleanup, semantics } = command;
+  return getMaxPieceBytes(command) * semantics.quotas.stopsAt[cleanup || isHook(cause) ? 'cleanup' : cause];
 }
 
 /** @param bytes The data that the command adds, its events and its result. */
-export function assertCommandFits(obstacles: Obstacles, bytes: number): void {
-  const limit = getAllowedBytes(obstacles);
+export function assertCommandFits(command: ObstructedCommand, bytes: number): void {
+  const limit = getAllowedBytes(command);
   if (bytes <= limit) return;
   const problem = `the command adds, publishes and returns ${bytes} bytes, above a user's limit of ${limit} commandBytes`;
   throw new DecoraftError('InvalidArgument', `${problem}; split it into smaller ones`, {
@@ -35,10 +35,10 @@ export function assertCommandFits(obstacles: Obstacles, bytes: number): void {
 }
 
 /** @param held The user's part of the fields, which the command has enlarged. */
-export function assertEntityFits(obstacles: Obstacles, held: number, warnings: QuotaWarnings): void {
-  const limit = getAllowedBytes(obstacles);
+export function assertEntityFits(command: ObstructedCommand, held: number, warnings: QuotaWarnings): void {
+  const limit = getAllowedBytes(command);
   if (held <= limit) return;
-  const { principal, time } = obstacles.position;
+  const { principal, time } = command;
   const user = principal!.id;
   warnings.noteRefusal(user, 'entityBytes', time);
   const problem = `${JSON.stringify(user)} would exceed its limit of ${limit} entityBytes in the fields of one entity`;

@@ -20,9 +20,8 @@ import {
 } from '../../../protocol/index.js';
 import type { RequestedTimer, TimerScheduler, ValueCodec } from '../../api/machine.js';
 import type { Digest } from '../../fields/digest.js';
-import { attribute, type Requester } from '../timers/attribution.js';
-import type { CommandPosition } from '../common/position.js';
-import type { Claimant, Obstacles } from './obstacles.js';
+import { attribute, type Caller, type Requester } from '../timers/attribution.js';
+import { type Claimant, demand, noteShortage, type ObstructedCommand } from './obstacles.js';
 import type { Sending } from './debts.js';
 import {
   type Address,
@@ -70,13 +69,12 @@ interface SchedulingGroup {
 }
 
 /** The members of `InstanceChange` that its requests use. */
-interface RequestingCommand {
+interface RequestingInstance {
   readonly group: SchedulingGroup;
   readonly machine: RegisteredMachine;
-  readonly obstacles: Obstacles;
-  readonly position: Pick<CommandPosition, 'isNested'>;
+  readonly isNested: boolean;
   readonly newOwner: string | undefined;
-  readonly changes: {
+  readonly command: ObstructedCommand & {
     readonly totals: Record<'messageBytes' | 'messageCount' | 'messageWeight' | 'timerWeight', number>;
   };
 }
@@ -86,7 +84,7 @@ interface RequestingCommand {
  * {@link commit} and {@link post}, so a rollback just drops this object.
  */
 export class Requests implements TimerScheduler, Requester {
-  readonly #command: RequestingCommand;
+  readonly #change: RequestingInstance;
   readonly #machine: RegisteredMachine;
   readonly #group: SchedulingGroup;
   readonly #own: TimerStore;
@@ -98,16 +96,16 @@ export class Requests implements TimerScheduler, Requester {
   #cancelledWeight = 0;
   #cancelled: Set<TimerId> | undefined;
 
-  constructor(command: RequestingCommand) {
-    const { group, machine } = command;
-    this.#command = command;
+  constructor(change: RequestingInstance) {
+    const { group, machine } = change;
+    this.#change = change;
     this.#machine = machine;
     this.#group = group;
     this.#own = machine.timerStore ?? group.timers;
   }
 
   get declaredOwner(): string | undefined {
-    return this.#command.newOwner ?? this.#own.declaredOwner;
+    return this.#change.newOwner ?? this.#own.declaredOwner;
   }
 
   isOnlyUsedBy(user: string): boolean {
@@ -121,7 +119,7 @@ export class Requests implements TimerScheduler, Requester {
   /** A message has no ID: the result is 0. */
   schedule(nowMs: number, request: RequestedTimer): TimerId {
     const { delayMs, isReserved = false, to } = request;
-    const { obstacles } = this.#command;
+    const { command } = this.#change;
     if (!Number.isFinite(delayMs)) {
       throw new DecoraftError(
         'InvalidArgument',
@@ -133,13 +131,13 @@ export class Requests implements TimerScheduler, Requester {
       return 0 as TimerId;
     }
     const { id, key } = this.#machine;
-    const claimant = getClaimant(this.#command, request);
+    const claimant = getClaimant(this.#change, request);
     const attributed = attribute(claimant, this, request);
     // A reserved timer works for all users of its machine, so it neither counts nor waits for one.
     const principal = isReserved ? withoutQuotas(attributed) : attributed;
     const call = this.#createCall(this.#machine, key, request);
     const uncommitted = this.#added.length - (this.#cancelled?.size ?? 0);
-    obstacles.noteShortage(this.#own.findShortage(uncommitted, claimant.cause, isReserved ? id : undefined));
+    noteShortage(command, this.#own.findShortage(uncommitted, claimant.cause, isReserved ? id : undefined));
     if (principal?.quotas) this.#chargeTimer(claimant, principal, weighCall(call));
     // A time that has passed counts as now. Otherwise a caller could put its timers before all that are overdue.
     const dueMs = nowMs + Math.max(0, delayMs);
@@ -149,8 +147,8 @@ export class Requests implements TimerScheduler, Requester {
 
   #chargeTimer(claimant: Claimant, payer: LoggedPrincipal, addedWeight: number): void {
     const { quotas } = this.#group;
-    const { obstacles } = this.#command;
-    const { totals } = this.#command.changes;
+    const { command } = this.#change;
+    const { totals } = command;
     const hasOtherPayer = payer.id !== claimant.principal?.id;
     const claim = hasOtherPayer ? { ...claimant, principal: payer } : claimant;
     // A cancelled timer only makes room in the quota that has paid for it.
@@ -160,15 +158,15 @@ export class Requests implements TimerScheduler, Requester {
     const shortage =
       quotas.findShortage(claim, 'timers', weight + inOtherInstances) ??
       quotas.findShortage(claim, place, weight, this.#own);
-    if (hasOtherPayer) obstacles.nextPayer = shortage ? undefined : payer.id;
-    obstacles.noteShortage(shortage);
+    if (hasOtherPayer) command.nextPayer = shortage ? undefined : payer.id;
+    noteShortage(command, shortage);
     this.#timerWeight += addedWeight;
     totals.timerWeight += addedWeight;
   }
 
   cancel(id: TimerId): boolean {
     const { messages } = this.#group;
-    const { obstacles } = this.#command;
+    const { command } = this.#change;
     if (!Number.isInteger(id) || this.#cancelled?.has(id)) return false;
     const timer =
       this.#added[id - this.#own.getNextId(this.#machine.id)] ??
@@ -176,8 +174,7 @@ export class Requests implements TimerScheduler, Requester {
       messages.findTimer(this.#address, id);
     if (!timer) return false;
     (this.#cancelled ??= new Set()).add(id);
-    if (getUser(timer.principal) === getUser(obstacles.claimant.principal))
-      this.#cancelledWeight += weighCall(timer);
+    if (getUser(timer.principal) === getUser(command.principal)) this.#cancelledWeight += weighCall(timer);
     return true;
   }
 
@@ -224,12 +221,12 @@ export class Requests implements TimerScheduler, Requester {
   #send(to: NonNullable<RequestedTimer['to']>, request: RequestedTimer): void {
     const { key, machine } = to;
     const { machines, messages, quotas } = this.#group;
-    const { obstacles } = this.#command;
-    const { totals } = this.#command.changes;
+    const { command } = this.#change;
+    const { totals } = command;
     // This error is not transient: a letter that waited for a removed machine would block its mailbox.
     machines.assertNameNotRemoved(machine);
-    const receiver = obstacles.demand(() => machines.getReceiver(machine));
-    const claimant = getClaimant(this.#command, request);
+    const receiver = demand(command, () => machines.getReceiver(machine));
+    const claimant = getClaimant(this.#change, request);
     const range = to.each && this.#createRange(receiver, to.each);
     const message = Object.assign(this.#createCall(receiver, range ? toJson(to.each) : key, request), {
       key,
@@ -244,16 +241,16 @@ export class Requests implements TimerScheduler, Requester {
     });
     const uncommitted = { count: totals.messageCount + 1, bytes: totals.messageBytes + message.args.length };
     const weight = totals.messageWeight + weighCall(message);
-    obstacles.noteShortage(messages.findShortage(message, uncommitted, claimant.cause, this.#address));
-    obstacles.noteShortage(quotas.findShortage(claimant, 'messages', weight));
-    if (claimant.principal?.quotas && obstacles.canRollBack)
-      obstacles.debt ??= quotas.findDebt(claimant, {
+    noteShortage(command, messages.findShortage(message, uncommitted, claimant.cause, this.#address));
+    noteShortage(command, quotas.findShortage(claimant, 'messages', weight));
+    if (claimant.principal?.quotas && command.canRollBack)
+      command.debt ??= quotas.findDebt(claimant, {
         argumentBytes: message.args.length,
         totalWeight: weight,
         addsData: receiver.addsData?.get(request.method),
       });
     // After a shortage, the command only continues to be measured, so its arguments need not take memory.
-    this.#messages.push(obstacles.shortage ? { ...message, args: NO_BYTES } : message);
+    this.#messages.push(command.shortage ? { ...message, args: NO_BYTES } : message);
     totals.messageCount = uncommitted.count;
     totals.messageBytes = uncommitted.bytes;
     totals.messageWeight = weight;
@@ -285,7 +282,7 @@ export class Requests implements TimerScheduler, Requester {
     const operation =
       table.operations.get(id ?? missing()) ??
       findCommand(table, method) ??
-      this.#command.obstacles.demand(missing);
+      demand(this.#change.command, missing);
     if (operation.kind !== 'cmd') missing();
     const where = `${name}.${operation.name}`;
     const all = key === undefined ? args : [key, ...args];
@@ -304,11 +301,12 @@ export class Requests implements TimerScheduler, Requester {
 
 /** Returns the principal and the cause that count for a request. A workflow may name another principal. */
 function getClaimant(
-  { obstacles: { claimant }, position: { isNested } }: RequestingCommand,
-  { onBehalfOf: principal }: RequestedTimer,
-): Obstacles['claimant'] & RequestingCommand['position'] {
-  if (isNested) return { ...claimant, isNested };
-  return principal ? { ...claimant, principal, cause: 'message' } : claimant;
+  { command: { cause, cleanup, principal, semantics }, isNested }: RequestingInstance,
+  { onBehalfOf }: RequestedTimer,
+): Claimant & Caller & Pick<ObstructedCommand, 'semantics'> {
+  if (onBehalfOf && !isNested)
+    return { cause: 'message', cleanup, isNested, principal: onBehalfOf, semantics };
+  return { cause, cleanup, isNested, principal, semantics };
 }
 
 function findCommand({ operations }: CallTable, name: string): Operation | undefined {

@@ -2,23 +2,24 @@
  * # Calls of the user's code
  *
  * A call may run out of time, memory or stack on one replica, and not on another. So a replica does not decide by
- * itself what follows: it passes each call to a {@link CallSupervisor}, which runs it, fails it, or suspends the entry.
+ * itself what follows: for each call, a {@link CallSupervisor} decides whether it runs, fails, or suspends the entry.
  *
  * An entry consists of *steps*, each with at most one call. A suspension unwinds the step with an exception, and the
  * step later starts again from its beginning. So **whatever a step does before its call must be safe to repeat**, and a
  * call that has a fault must change nothing. Then a replica that has tried a call equals one that has never started it.
  */
 import {
+  assertInvariant,
   ByteReader,
   ByteWriter,
   type CallPosition,
   compareCallPositions,
   DecoraftError,
-  detectFault,
   type Fault,
-  NEVER_INTERRUPTS,
   type Principal,
-  type RunResult,
+  type RunState,
+  type Sandbox,
+  UNTIMED_SANDBOX,
 } from '../../../base/index.js';
 import { describeFault, type MachineId, readMany, type VerdictProposal } from '../../../protocol/index.js';
 import type { PausableWork } from '../common/pausable.js';
@@ -35,7 +36,7 @@ export interface UserCall {
   readonly session?: number | undefined;
   readonly args?: Uint8Array | undefined;
   /** Decodes {@link args}, for the report of a fault. May throw. */
-  readonly reader?: { readonly read?: ((args: Uint8Array) => readonly unknown[]) | undefined } | undefined;
+  readonly operation?: { readonly read?: ((args: Uint8Array) => readonly unknown[]) | undefined } | undefined;
   /** Whether the call processes the whole state of a single machine, so that it needs higher limits. */
   readonly isLarge?: boolean;
   /** Whether earlier faults of the method must not shorten the time limit. */
@@ -51,21 +52,30 @@ export function describeRule(
   return { machine, method: `the access rule of ${machine.name}`, key, principal };
 }
 
-/** The result of a call that has run to its end. */
-export type Finished<Value> = Exclude<RunResult<Value>, { readonly kind: 'fault' }>;
+/** The error that a run has thrown, which may be any value. */
+export interface Failure {
+  readonly thrown: unknown;
+}
 
-export type LoggedResult<Value> =
-  | Finished<Value>
-  | { readonly kind: 'failed'; readonly verdict: VerdictProposal }
-  /** The outcome is not decided yet. `Replica.apply` pauses before the call. */
-  | { readonly kind: 'suspended' };
+/** The next step for a call. Unless a call of the log waits, its result must be the same on all replicas. */
+export type Decision =
+  /** Run the call, perhaps again, and then call {@link CallSupervisor.end}. The limits are set. */
+  | { readonly kind: 'run' }
+  /** The last run counts, with its result or its error. */
+  | { readonly kind: 'done' }
+  /** The call fails, and has changed nothing. */
+  | { readonly kind: 'refused'; readonly error: DecoraftError }
+  /** The same, for a call of the log that the group has failed. */
+  | { readonly kind: 'verdict'; readonly verdict: VerdictProposal }
+  /** The outcome of a call of the log is not decided yet. `Replica.apply` pauses before the call. */
+  | { readonly kind: 'wait' };
 
-/** The seam between a replica and the limits of its node. Both methods are synchronous. */
+/** The seam between a replica and the limits of its node. Both methods are synchronous, and calls do not nest. */
 export interface CallSupervisor {
-  /** Runs a call of the log. Once the result is not `suspended`, it must be the same on all replicas. */
-  runLogged<Value>(call: UserCall, position: CallPosition, body: () => Value): LoggedResult<Value>;
-  /** Runs a call that changes no replicated state. After a fault, the result has a {@link CallFailed}. */
-  runLocal<Value>(call: UserCall, body: () => Value): Finished<Value>;
+  /** @param position `undefined` for a call that changes no replicated state. */
+  begin(call: UserCall, position: CallPosition | undefined): Decision;
+  /** @param failure Set if the run has thrown. */
+  end(failure: Failure | undefined): Decision;
 }
 
 /** The error of a call that has failed for a fault. It has changed nothing. */
@@ -82,19 +92,44 @@ export class CallFailed extends DecoraftError {
   }
 }
 
-/** Runs a call without a time limit, and fails it after a fault. */
-export function runAlone<Value>({ method }: UserCall, body: () => Value): Finished<Value> {
-  const result = detectFault(body, NEVER_INTERRUPTS);
-  return result.kind === 'fault' ? { kind: 'threw', thrown: new CallFailed(method, result.fault) } : result;
+/** For a replica without a group, such as that of `testMachine`: fails each call after a fault. */
+export class LocalSupervisor implements CallSupervisor {
+  readonly #sandbox: Sandbox;
+  readonly #getLimitMs: (call: UserCall) => number;
+  readonly #onFault: ((problem: string) => void) | undefined;
+  #method = '';
+
+  /** By default, calls have no time limit. */
+  constructor(
+    sandbox = UNTIMED_SANDBOX,
+    getLimitMs = (_call: UserCall): number => 0,
+    onFault?: (problem: string) => void,
+  ) {
+    this.#sandbox = sandbox;
+    this.#getLimitMs = getLimitMs;
+    this.#onFault = onFault;
+  }
+
+  begin(call: UserCall): Decision {
+    const limits = { isLarge: call.isLarge === true, isSuspect: true, limitMs: this.#getLimitMs(call) };
+    this.#method = call.method;
+    return this.#decide(this.#sandbox.begin({ call, position: undefined, ...limits }));
+  }
+
+  end(): Decision {
+    return this.#decide(this.#sandbox.end());
+  }
+
+  #decide(state: RunState): Decision {
+    if (state.kind !== 'fault') return state;
+    this.#onFault?.(describeFault(this.#method, state.fault));
+    return { kind: 'refused', error: new CallFailed(this.#method, state.fault) };
+  }
 }
 
 export class UserCalls {
   readonly digest: CallDigest;
-  /** The default suits a replica without a group, such as that of `testMachine`. */
-  supervisor: CallSupervisor = {
-    runLocal: runAlone,
-    runLogged: (call, _position, body) => runAlone(call, body),
-  };
+  supervisor: CallSupervisor = new LocalSupervisor();
   /** Whether the current entry has paused because a call is not decided. */
   isSuspended = false;
   /**
@@ -139,20 +174,38 @@ export class UserCalls {
     for (;;) {
       try {
         const result = work();
-        this.#step += 1;
-        if (this.#nextSteps.length > 0) for (const next of this.#nextSteps.splice(0)) yield* this.step(next);
+        if (this.endStep()) yield* this.runAddedSteps();
         return result;
       } catch (thrown) {
-        if (thrown !== SUSPENDED) {
-          this.#step += 1;
-          throw thrown;
-        }
+        yield* this.pauseIfSuspended(thrown, commandCount);
       }
-      this.commandCount = commandCount;
-      this.isSuspended = true;
-      yield;
-      this.isSuspended = false;
     }
+  }
+
+  /** Returns whether {@link runAddedSteps} must follow. */
+  endStep(): boolean {
+    this.#step += 1;
+    return this.#nextSteps.length > 0;
+  }
+
+  *runAddedSteps(): PausableWork {
+    for (const next of this.#nextSteps.splice(0)) yield* this.step(next);
+  }
+
+  /**
+   * Takes the error of a step, and throws it again unless the step must start again.
+   *
+   * @param commandCount Its value at the start of the step.
+   */
+  *pauseIfSuspended(thrown: unknown, commandCount: number): PausableWork {
+    if (thrown !== SUSPENDED) {
+      this.#step += 1;
+      throw thrown;
+    }
+    this.commandCount = commandCount;
+    this.isSuspended = true;
+    yield;
+    this.isSuspended = false;
   }
 
   /** Adds a step after the current one and its earlier additions: for a further call, after one that has succeeded. */
@@ -161,54 +214,80 @@ export class UserCalls {
   }
 
   /**
-   * Runs the call of the current step. Within another call, it only runs `body`.
+   * Begins the call of the current step. The caller runs it, and then calls {@link end}.
    *
-   * @throws What `body` throws; {@link CallFailed}; `SUSPENDED`, which must reach {@link step}.
+   * @throws {@link CallFailed}; `SUSPENDED`, which must reach {@link step}.
    */
-  runLogged<Value>(call: UserCall, body: () => Value): Value {
-    if (this.#isInCall) return body();
+  begin(call: UserCall): void {
+    assertInvariant(!this.#isInCall, 'a call of the log cannot begin within another call');
     this.digest.beginCall(call.method);
-    try {
-      return isOwnMachine(call) ? body() : this.#supervise(call, body);
-    } catch (thrown) {
-      if (thrown === SUSPENDED) this.digest.discardCall();
-      else this.digest.failCall(thrown);
-      throw thrown;
-    }
+    if (!isOwnMachine(call)) this.#follow(call, this.supervisor.begin(call, this.#position));
   }
 
-  #supervise<Value>(call: UserCall, body: () => Value): Value {
-    const attempt = (): Value => {
-      // An interrupted call may get another try.
-      this.digest.discardCall();
-      return body();
-    };
-    const position = { index: this.#index, step: this.#step };
-    const result = this.supervisor.runLogged(call, position, () => this.#run(attempt));
-    if (result.kind === 'returned') return result.value;
-    if (result.kind === 'threw') throw result.thrown;
-    if (result.kind === 'suspended') throw SUSPENDED;
-    const hasRun = compareCallPositions(result.verdict.position, position) === 0;
+  /**
+   * Must follow each run of that call. An interrupted call may get another try.
+   *
+   * @throws The error of a run that counts; like {@link begin}.
+   */
+  end(call: UserCall, failure: Failure | undefined): 'again' | 'done' {
+    this.#isInCall = false;
+    if (!isOwnMachine(call) && this.#follow(call, this.supervisor.end(failure))) return 'again';
+    return failure ? this.#fail(failure.thrown) : 'done';
+  }
+
+  get #position(): CallPosition {
+    return { index: this.#index, step: this.#step };
+  }
+
+  /** Returns whether the call must run now. */
+  #follow(call: UserCall, decision: Decision): boolean {
+    if (decision.kind === 'done') return false;
+    if (decision.kind === 'wait') this.#fail(SUSPENDED);
+    if (decision.kind === 'refused') this.#fail(decision.error);
+    if (decision.kind === 'verdict') this.#fail(this.#acceptVerdict(call, decision.verdict));
+    this.digest.discardCall();
+    this.#isInCall = true;
+    return true;
+  }
+
+  #acceptVerdict({ method }: UserCall, { position, report }: VerdictProposal): CallFailed {
+    const hasRun = compareCallPositions(position, this.#position) === 0;
     if (hasRun) {
-      this.#failed = [...this.#failed, position];
+      this.#failed = [...this.#failed, this.#position];
       this.verdictCount += 1;
     }
-    throw new CallFailed(call.method, result.verdict.report, hasRun);
+    return new CallFailed(method, report, hasRun);
+  }
+
+  #fail(thrown: unknown): never {
+    if (thrown === SUSPENDED) this.digest.discardCall();
+    else this.digest.failCall(thrown);
+    throw thrown;
+  }
+
+  /** Runs `body` as the call of the current step, and throws like {@link end}. Within another call, it only runs `body`. */
+  runLogged<Value>(call: UserCall, body: () => Value): Value {
+    if (this.#isInCall) return body();
+    let ending: Ending<Value>;
+    this.begin(call);
+    do ending = tryRun(body);
+    while (this.end(call, ending.failure) === 'again');
+    return ending.value!;
   }
 
   /** Like {@link runLogged}, for a call that only this node runs, such as a query. It is never suspended. */
   runLocal<Value>(call: UserCall, body: () => Value): Value {
     if (this.#isInCall || isOwnMachine(call)) return body();
-    return getValue(this.supervisor.runLocal(call, () => this.#run(body)));
-  }
-
-  #run<Value>(body: () => Value): Value {
-    this.#isInCall = true;
-    try {
-      return body();
-    } finally {
+    let ending: Ending<Value> | undefined;
+    let decision = this.supervisor.begin(call, undefined);
+    for (; decision.kind === 'run'; decision = this.supervisor.end(ending.failure)) {
+      this.#isInCall = true;
+      ending = tryRun(body);
       this.#isInCall = false;
     }
+    if (decision.kind === 'refused') throw decision.error;
+    if (ending!.failure) throw ending!.failure.thrown;
+    return ending!.value!;
   }
 
   /**
@@ -222,9 +301,17 @@ export class UserCalls {
   }
 }
 
-function getValue<Value>(result: Finished<Value>): Value {
-  if (result.kind === 'threw') throw result.thrown;
-  return result.value;
+interface Ending<Value> {
+  readonly value: Value | undefined;
+  readonly failure: Failure | undefined;
+}
+
+function tryRun<Value>(body: () => Value): Ending<Value> {
+  try {
+    return { value: body(), failure: undefined };
+  } catch (thrown) {
+    return { value: undefined, failure: { thrown } };
+  }
 }
 
 /** The machines of Decoraft have no limits. Machines without rollback could not even be stopped. */

@@ -4,15 +4,7 @@ import { Intervals } from '../../../rows/index.js';
 import { ALL_KEYS, type Properties } from '../../fields/object-graph.js';
 import type { UndoLog } from '../../fields/undo-log.js';
 import type { RegisteredMachine } from '../machines/registration.js';
-import {
-  EXISTENCE,
-  OBJECTS,
-  observeKeys,
-  type ReadSet,
-  type Target,
-  WHOLE_MACHINE,
-  WriteSet,
-} from './reads.js';
+import { EXISTENCE, OBJECTS, type ReadSet, type Target, WHOLE_MACHINE, WriteSet } from './reads.js';
 import { listItems, type SmallSet, withItem, withoutItem } from './small-set.js';
 
 interface Reader {
@@ -68,20 +60,18 @@ export class MachineInputs {
     return inputs;
   }
 
-  /** Runs a command of a single machine. */
-  runCommand<Result>(machine: RegisteredMachine, command: (writes: WriteSet) => Result): Result {
-    const { instance } = machine;
-    const writes = new WriteSet();
+  /** Must precede a command of a single machine, which reports its changes to the result. {@link endCommand} follows. */
+  beginCommand({ instance }: RegisteredMachine): WriteSet {
     // Fields that the group has not activated yet are reset between commands.
     this.#compareFields(instance);
-    try {
-      return machine.isTransactional ? command(writes) : observeKeys(writes, () => command(writes));
-    } finally {
-      if (machine.isTransactional && !writes.isComplete) for (const input of this.#all) input.invalidate();
-      this.#compareFields(instance);
-      this.#invalidate(WHOLE_MACHINE, ALL_KEYS);
-      for (const [target, written] of writes.places) this.#invalidate(target, written);
-    }
+    return new WriteSet();
+  }
+
+  endCommand({ instance, isTransactional }: RegisteredMachine, writes: WriteSet): void {
+    if (isTransactional && !writes.isComplete) for (const input of this.#all) input.invalidate();
+    this.#compareFields(instance);
+    this.#invalidate(WHOLE_MACHINE, ALL_KEYS);
+    for (const [target, written] of writes.places) this.#invalidate(target, written);
   }
 
   /** @param log The writes of a command that has neither created nor removed the entity. By default, all has changed. */

@@ -5,7 +5,7 @@ import type { MachineRegistry } from './machine-registry.js';
 import type { RegisteredMachine } from '../machines/registration.js';
 import { getOperation } from '../machines/decode-call.js';
 import { BoundOperation } from './operation.js';
-import type { CommandObserver, RunKind } from '../execution/invocation.js';
+import type { CommandObserver, RunKind } from '../execution/command-method.js';
 import type { UserCalls } from '../execution/user-calls.js';
 
 /** Returns the observer of a method, for metrics. */

@@ -25,7 +25,7 @@ import type { StateMachine, ValueCodec } from '../../api/machine.js';
 import { ABORTED } from '../../fields/undo-log.js';
 import type { Instances } from './instances.js';
 import type { CallTable, RegisteredMachine } from '../machines/registration.js';
-import type { CommandMethod, CommandObserver, Invocation } from '../execution/invocation.js';
+import type { CommandMethod, CommandObserver } from '../execution/command-method.js';
 import type { UserCall, UserCalls } from '../execution/user-calls.js';
 import { reportBug, restoreNames } from '../../fields/bugs.js';
 import { findRealm, runInContext } from '../../realm/realm.js';
@@ -49,7 +49,7 @@ export function describeCommand(
     principal,
     session,
     args,
-    reader: method,
+    operation: method,
     hasFullLimit,
   };
 }
@@ -97,6 +97,7 @@ export class BoundOperation implements CommandMethod, CallTarget {
   /** The same operation in the newest class, which may make it internal before the group has upgraded. */
   readonly newest: Operation;
   readonly #readOptions: Parameters<typeof readCall>[2];
+  readonly #method: NamedMethod;
   readonly #codec: ValueCodec;
   readonly #calls: UserCalls;
   /** Set if the method has `input` schemas. */
@@ -127,6 +128,7 @@ export class BoundOperation implements CommandMethod, CallTarget {
     const leavesCreationToOthers = machine.creators.length > 0 && !machine.creators.includes(this.own.name);
     this.needsEntity = this.dropIfMissing || leavesCreationToOthers;
     this.#readOptions = { decode: this.#decode, keepsUndeclared: operation.kind !== 'qry' };
+    this.#method = { name: this.own.name, where: this.where, subject: `a @${operation.kind}` };
     this.#codec = codec;
     this.#calls = calls;
     this.#input = machine.inputs.get(operation.id) && {
@@ -149,7 +151,7 @@ export class BoundOperation implements CommandMethod, CallTarget {
     let result = input.results.get(args);
     if (!result) {
       try {
-        const call = { machine: this.machine, method: input.where, principal, args, reader: this };
+        const call = { machine: this.machine, method: input.where, principal, args, operation: this };
         const output = this.#calls.runLocal(call, () => this.#runSchemas(this.readNew(args)));
         result = this.#encodeOutput(input, output, args);
       } catch (thrown) {
@@ -232,38 +234,22 @@ export class BoundOperation implements CommandMethod, CallTarget {
     }
   }
 
-  /** Finds the instance of a command. Throws like {@link read}. */
-  toInvocation(args: Uint8Array): Invocation {
-    if (!this.instances.keys) return { method: this, key: undefined, args };
-    // Read for the key, and used by the first attempt. Each attempt needs its own copy.
-    const unused = [this.read(args)];
-    const run = (self: RegisteredMachine): Uint8Array => this.call(self, unused.pop() ?? this.read(args));
-    const { machine, name, needsEntity, observer, read, where } = this;
-    const method = { machine, name, where, needsEntity, observer, read, run };
-    return { method, key: unused[0]![0] as string, args };
-  }
-
-  /** A method may keep or change its arguments, so each run decodes its own. */
-  run(self: RegisteredMachine, args: Uint8Array): Uint8Array {
-    return this.call(self, this.read(args));
-  }
-
-  /** Like {@link run}, with decoded arguments. Throws like {@link callMethod}. */
-  call(self: RegisteredMachine, args: readonly unknown[]): Uint8Array {
-    const result = this.invoke(self.instance, args);
+  /** A method may keep or change its arguments, so each run needs its own. Throws like {@link callMethod}. */
+  run(self: RegisteredMachine, args: Uint8Array, decoded = this.read(args)): Uint8Array {
+    const result = callMethod(self.instance, this.#method, this.#removeKey(decoded));
     if (typeof result !== 'object') return this.#codec.encode(result);
     return readUserValue(() => this.#codec.encode(result));
   }
 
-  /** Like {@link call}, but returns the result itself, which may be a part of the state. */
+  /** Like {@link run}, but returns the result itself, which may be a part of the state. */
   invoke(self: StateMachine, args: readonly unknown[]): unknown {
-    if (args.length > MAX_ARGUMENTS) {
-      const message = `${this.where} got ${args.length} arguments, but a call allows ${MAX_ARGUMENTS}; pass an array`;
-      throw new DecoraftError('InvalidArgument', message);
-    }
-    const result = callMethod(self, this.own.name, this.instances.keys ? args.slice(1) : args, this.where);
-    if (isThenable(result)) throw createPromiseError(this.where, `a @${this.operation.kind}`);
-    return result;
+    return callMethod(self, this.#method, this.#removeKey(args));
+  }
+
+  #removeKey(args: readonly unknown[]): readonly unknown[] {
+    if (args.length <= MAX_ARGUMENTS) return this.instances.keys ? args.slice(1) : args;
+    const message = `${this.where} got ${args.length} arguments, but a call allows ${MAX_ARGUMENTS}; pass an array`;
+    throw new DecoraftError('InvalidArgument', message);
   }
 
   readonly #decode = (bytes: Uint8Array): unknown => this.#codec.decode(bytes);
@@ -275,15 +261,20 @@ export function callHook(
   name: 'beforeErasure' | 'sessionEnded',
   args: readonly unknown[],
 ): unknown {
-  const where = `${self.name}.${name}`;
-  const result = callMethod(self.instance, name, args, where);
-  if (isThenable(result)) throw createPromiseError(where, 'it');
-  return result;
+  return callMethod(self.instance, { name, where: `${self.name}.${name}`, subject: 'it' }, args);
 }
 
 /** Returns the method or event of that name. */
 export function getMachineMember({ instance }: RegisteredMachine, name: string): unknown {
   return (instance as unknown as Record<string, unknown>)[name];
+}
+
+interface NamedMethod {
+  readonly name: string;
+  /** `machine.method` */
+  readonly where: string;
+  /** Precedes "must be synchronous" in an error. */
+  readonly subject: string;
 }
 
 type Method = (...args: readonly unknown[]) => unknown;
@@ -293,15 +284,22 @@ type Method = (...args: readonly unknown[]) => unknown;
  *
  * @throws DecoraftError `CommandRejected`; `AlreadyExists` if it has violated a unique index of a table.
  */
-function callMethod(self: StateMachine, name: string, args: readonly unknown[], where: string): unknown {
+function callMethod(
+  self: StateMachine,
+  { name, subject, where }: NamedMethod,
+  args: readonly unknown[],
+): unknown {
+  let result: unknown;
   try {
     const method = Reflect.get(self, name) as Method;
-    return runUserCode(() => method.apply(self, args as unknown[]));
+    result = runUserCode(() => method.apply(self, args as unknown[]));
   } catch (thrown) {
     if (thrown === ABORTED) throw thrown;
     restoreNames(thrown);
     throw toRejection(thrown, where);
   }
+  if (!isThenable(result)) return result;
+  throw new DecoraftError('CommandRejected', `${where} returned a promise: ${subject} must be synchronous`);
 }
 
 /** Returns the error that callers receive for an error of the user's code. */
@@ -320,8 +318,4 @@ function getErrorData(thrown: unknown): Readonly<Record<string, unknown>> {
     ...(typeof code === 'string' || typeof code === 'number' ? { code } : {}),
     ...(data === undefined ? {} : { data }),
   };
-}
-
-function createPromiseError(where: string, what: string): DecoraftError {
-  return new DecoraftError('CommandRejected', `${where} returned a promise: ${what} must be synchronous`);
 }

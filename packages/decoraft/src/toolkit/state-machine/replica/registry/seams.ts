@@ -25,7 +25,7 @@ import type {
   SubscribeProposal,
 } from '../../../protocol/index.js';
 import type { StateMachine } from '../../api/machine.js';
-import type { Invocation } from '../execution/invocation.js';
+import type { InstanceCall } from '../execution/command-method.js';
 import type { Address, Backlog, Message, NewMessage, RangeMessage } from '../common/delivery.js';
 import type { EventSink } from '../events/event-sink.js';
 import type { ActivatedOperations } from '../machines/machine-versions.js';
@@ -37,8 +37,7 @@ import type { DebtHolding } from '../execution/debts.js';
 import type { Holding } from '../common/shortage.js';
 import type { WriteObserver } from '../../fields/object-graph.js';
 import type { UndoLog } from '../../fields/undo-log.js';
-import type { Obstacles } from '../execution/obstacles.js';
-import type { CommandPosition } from '../common/position.js';
+import type { ObstructedCommand } from '../execution/obstacles.js';
 import type { Topic } from '../events/topic.js';
 import type { StagedRelease } from '../machines/staged-releases.js';
 
@@ -395,12 +394,7 @@ export interface Holder {
 }
 
 /** A command whose instance is awake. */
-export interface BegunCommand {
-  readonly invocation: Invocation;
-  readonly machine: RegisteredMachine;
-  readonly obstacles: Obstacles;
-  readonly position: CommandPosition;
-}
+export type BegunCommand = InstanceCall & ObstructedCommand;
 
 /** Charges the data that one command adds. */
 export interface CommandMeter {

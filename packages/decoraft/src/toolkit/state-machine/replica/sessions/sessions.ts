@@ -241,6 +241,12 @@ export class Sessions {
    *   was already acknowledged.
    */
   once(origin: RequestId, execute: () => Reply): Reply {
+    const admitted = this.admit(origin);
+    return admitted.reply ?? this.keepReply(admitted.session, origin.sequence, execute());
+  }
+
+  /** The first half of {@link once}, which throws like that. Returns no reply if the request must run now. */
+  admit(origin: RequestId): { readonly session: Session; readonly reply: Reply | undefined } {
     const session = this.get(origin.session);
     if (!session) {
       throw new DecoraftError(
@@ -250,7 +256,7 @@ export class Sessions {
     }
     forgetAcknowledged(session, origin.acknowledged);
     const given = session.replies.get(origin.sequence);
-    if (given) return given;
+    if (given) return { session, reply: given };
     if (origin.sequence <= session.acknowledged) {
       throw new DecoraftError(
         'InvalidArgument',
@@ -258,12 +264,16 @@ export class Sessions {
       );
     }
     this.#assertAcceptable(session, origin);
-    const reply = execute();
+    return { session, reply: undefined };
+  }
+
+  /** The second half of {@link once}. */
+  keepReply(session: Session, sequence: number, reply: Reply): Reply {
     // The table changed after the leader's check. The client repeats the request with the new contract.
     if (reply.outcome.kind === 'error' && reply.outcome.code === 'SchemaMismatch') return reply;
-    session.replies.set(origin.sequence, reply);
+    session.replies.set(sequence, reply);
     session.replyBytes += countReplyBytes(reply);
-    session.lastApplied = origin.sequence;
+    session.lastApplied = sequence;
     return reply;
   }
 

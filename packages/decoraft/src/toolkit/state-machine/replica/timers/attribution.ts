@@ -23,7 +23,10 @@ import {
 import type { RequestedTimer, StateMachine } from '../../api/machine.js';
 import type { CommandPosition } from '../common/position.js';
 
-type Caller = Pick<CommandPosition, 'cause' | 'isNested' | 'principal'>;
+export interface Caller extends Pick<CommandPosition, 'cause' | 'principal'> {
+  /** See `InstanceChange.isNested`. */
+  readonly isNested?: boolean;
+}
 
 /** The relation of an entity to its users. A single machine is always shared. */
 export interface Belonging {

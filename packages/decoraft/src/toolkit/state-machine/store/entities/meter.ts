@@ -9,9 +9,8 @@ import { readMany } from '../../../protocol/index.js';
 import type { Preview } from '../../fields/memory.js';
 import type { UndoLog } from '../../fields/undo-log.js';
 import { assertEntityFits, getMaxPieceBytes } from '../../replica/execution/pieces.js';
-import { findCallOwner } from '../../replica/timers/attribution.js';
-import type { CommandPosition } from '../../replica/common/position.js';
-import type { Obstacles } from '../../replica/execution/obstacles.js';
+import { type Caller, findCallOwner } from '../../replica/timers/attribution.js';
+import type { ObstructedCommand } from '../../replica/execution/obstacles.js';
 import { type Entries, weighEntries } from '../../replica/common/stored-entries.js';
 import type { OpenTables } from '../../replica/execution/open-tables.js';
 import type { GroupLedger } from '../../replica/messages/group-ledger.js';
@@ -49,19 +48,19 @@ interface Measurement extends Pick<Meter, 'timeMs' | 'version'> {
   readonly payer: string;
 }
 
-function createMeter({ entity, position, version }: MeteredOptions, user: string): Meter {
+function createMeter({ entity, version }: MeteredOptions, user: string, caller: Caller): Meter {
   const creator = entity.exists ? NO_USER : user;
   // Even a message from the user's own entity may create that of another, such as the inbox of a friend.
   const isPrivate =
-    findCallOwner(position) === creator && (position.cause === 'client' || entity.key === creator);
+    findCallOwner(caller) === creator && (caller.cause === 'client' || entity.key === creator);
   return { creator, isPrivate, hasOtherCallers: false, version, timeMs: 0, shares: [], writes: [] };
 }
 
-function addCaller(meter: Meter, position: CommandPosition): Meter {
-  const { cause, principal } = position;
+function addCaller(meter: Meter, caller: Caller): Meter {
+  const { cause, isNested, principal } = caller;
   if (principal?.id !== meter.creator) return { ...meter, isPrivate: false, hasOtherCallers: true };
   // The arguments of a timer come from the entity itself. A message may bring the data of other users.
-  const isOwnData = (cause === 'timer' && !position.isNested) || findCallOwner(position) === meter.creator;
+  const isOwnData = (cause === 'timer' && !isNested) || findCallOwner(caller) === meter.creator;
   return isOwnData ? meter : { ...meter, isPrivate: false };
 }
 
@@ -178,8 +177,8 @@ interface MeteredOptions {
   readonly entriesBefore: Entries | undefined;
   readonly tables: OpenTables | undefined;
   readonly version: number;
-  readonly position: CommandPosition;
-  readonly obstacles: Obstacles;
+  readonly command: ObstructedCommand;
+  readonly isNested: boolean;
   readonly argumentBytes: number;
   /** Whether the command makes the end of one more session call `sessionEnded()`. */
   readonly addsSession: boolean;
@@ -202,16 +201,17 @@ export class MeteredCommand {
   #meter: Meter;
 
   constructor(options: MeteredOptions) {
-    const { argumentBytes, entity, entriesBefore, position, quotas, tables, version } = options;
+    const { argumentBytes, entity, entriesBefore, command, quotas, tables, version } = options;
     const { meter } = entity.header;
-    const { ceiling, held } = quotas.getStanding(position.principal, 'storedBytes');
+    const { ceiling, held } = quotas.getStanding(command.principal, 'storedBytes');
     this.#options = options;
-    this.#user = getUser(position.principal) ?? NO_USER;
-    this.#debt = options.addsSession ? quotas.findSessionDebt(options.obstacles.claimant) : undefined;
-    this.#uncheckedBytes = position.semantics.entityMeters.exactFraction * ceiling - held;
+    this.#user = getUser(command.principal) ?? NO_USER;
+    this.#debt = options.addsSession ? quotas.findSessionDebt(command) : undefined;
+    this.#uncheckedBytes = command.semantics.entityMeters.exactFraction * ceiling - held;
     this.#isExact = !entity.exists || this.#debt !== undefined || argumentBytes > this.#uncheckedBytes;
-    this.#meter = addCaller(meter ?? createMeter(options, this.#user), position);
-    this.#maxFieldBytes = getMaxPieceBytes(position);
+    const caller = { cause: command.cause, principal: command.principal, isNested: options.isNested };
+    this.#meter = addCaller(meter ?? createMeter(options, this.#user, caller), caller);
+    this.#maxFieldBytes = getMaxPieceBytes(command);
     if (!entriesBefore) return;
     // The writer pays neither for earlier commands nor for a migration.
     if (meter?.version !== version || (this.#isExact && meter.writes.length > 0))
@@ -226,16 +226,16 @@ export class MeteredCommand {
    * @throws DecoraftError If the user has no room.
    */
   verify(entries: Entries, totals: Pick<Usage, 'entities' | 'storedBytes'>, log: UndoLog | undefined): void {
-    const { argumentBytes, entity, obstacles, position, quotas, tables } = this.#options;
+    const { argumentBytes, entity, command, quotas, tables } = this.#options;
     const rowBytes = weighEntries(entity.key.length, entries) + (tables?.bytes ?? 0);
     const before = this.#meter;
-    const rules = position.semantics.entityMeters;
+    const rules = command.semantics.entityMeters;
     this.#fieldBytes = undefined;
     this.#meter = addWrite(before, this.#user, argumentBytes, rules);
     const allowedBytes = sumBytes(before.shares) + sumBytes(this.#meter.writes) - rowBytes;
     if (
       this.#isExact ||
-      needsMeasurement(this.#meter, position.time, rules) ||
+      needsMeasurement(this.#meter, command.time, rules) ||
       this.#exceeds(allowedBytes, log)
     )
       this.#measure(this.#user, rowBytes, log);
@@ -246,14 +246,14 @@ export class MeteredCommand {
     if (this.#isExact || totals.storedBytes > this.#uncheckedBytes) {
       const hasFreed = sumBytes(this.#meter.shares) < sumBytes(before.shares);
       const shortage =
-        quotas.findShortage(obstacles.claimant, 'storedBytes', totals.storedBytes) ??
-        quotas.findShortage(obstacles.claimant, 'entities', totals.entities) ??
+        quotas.findShortage(command, 'storedBytes', totals.storedBytes) ??
+        quotas.findShortage(command, 'entities', totals.entities) ??
         (hasFreed ? undefined : this.#debt);
       if (shortage) throw new ShortageError(shortage);
     }
     // A share includes rows, which do not wake with the entity.
-    if (share > getMaxPieceBytes(position) && this.#exceeds(this.#maxFieldBytes, log))
-      assertEntityFits(obstacles, Math.min(share, this.#weighFields(log)), quotas.warnings);
+    if (share > getMaxPieceBytes(command) && this.#exceeds(this.#maxFieldBytes, log))
+      assertEntityFits(command, Math.min(share, this.#weighFields(log)), quotas.warnings);
   }
 
   /** Returns the meter for the header. Must only be called if the command has succeeded. */
@@ -273,9 +273,9 @@ export class MeteredCommand {
 
   /** @param rowBytes The size of the tables and index entries. */
   #measure(payer: string, rowBytes: number, log?: UndoLog): void {
-    const { position, version } = this.#options;
+    const { command, version } = this.#options;
     // A user near its quota must gain the space that the next command frees, whatever its caller.
-    const timeMs = this.#isExact ? 0 : position.time;
+    const timeMs = this.#isExact ? 0 : command.time;
     const bytes = this.#weighFields(log) + rowBytes;
     this.#meter = addMeasurement(this.#meter, { bytes, payer, timeMs, version });
   }

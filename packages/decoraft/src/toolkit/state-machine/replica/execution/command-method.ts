@@ -25,9 +25,10 @@ export interface CommandMethod {
   /**
    * Calls the method of `self`. May be called again for the same command.
    *
+   * @param decoded The arguments, if the caller has decoded them.
    * @returns The encoded result.
    */
-  readonly run: (self: RegisteredMachine, args: Uint8Array) => Uint8Array;
+  readonly run: (self: RegisteredMachine, args: Uint8Array, decoded?: readonly unknown[]) => Uint8Array;
   /** Set if the method only assigns data. It then creates an entity as a record, in place of {@link run}. */
   readonly edit?: ((fields: object, change: EditedInstance) => Uint8Array) | undefined;
 }
@@ -38,10 +39,9 @@ export interface EditedInstance extends Running {
   readonly tables: OpenTables | undefined;
 }
 
-/** A method with the instance and the arguments of one command. */
-export interface Invocation {
-  readonly method: CommandMethod;
-  /** `undefined` for a single machine. */
-  readonly key: string | undefined;
+/** A command on an awake instance. */
+export interface InstanceCall {
+  readonly operation: CommandMethod;
+  readonly machine: RegisteredMachine;
   readonly args: Uint8Array;
 }
