@@ -130,6 +130,8 @@ export class MachineRows {
     const { store } = this.#group;
     // An empty row lists the key meanwhile.
     source.stored ??= store.replace(source.fullKey, undefined, NO_BYTES);
+    // A large value would take memory until the write-back.
+    if (source.stored instanceof Uint8Array) source.stored = digestRow(source.fullKey, source.stored);
     store.top.markDirty(source, addedBytes);
   }
 

@@ -202,6 +202,7 @@ function checkValues({ limit, reverse = false, startsWith = '' }: Filter, place:
 }
 
 function encodeParts(key: unknown, place: string, kind: KeyKind): RowKey {
+  if (typeof key === 'number') return encodePart(key, place, kind);
   const maxBytes = kind === 'table' ? MAX_KEY_BYTES : MAX_INDEX_KEY_BYTES;
   let encoded = '';
   for (const part of Array.isArray(key) ? key : [key]) {

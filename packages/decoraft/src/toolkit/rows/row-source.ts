@@ -35,9 +35,11 @@ export abstract class RowSource extends CacheItem implements DirtyItem {
     if (!layer) return 0;
     const key = this.fullKey;
     const value = this.encodeRow();
-    const isValue = typeof stored === 'string' || stored instanceof Uint8Array;
     this.stored = digestRow(key, value);
-    layer.recount(isValue ? digestRow(key, expandBytes(stored)) : stored!, this.stored);
+    layer.recount(
+      typeof stored === 'string' ? digestRow(key, expandBytes(stored)) : (stored as RowDigest),
+      this.stored,
+    );
     return layer.clean(this, key, value);
   }
 }

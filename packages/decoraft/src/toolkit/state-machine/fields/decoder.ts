@@ -21,11 +21,19 @@ const DISCARDED = {};
  * @throws DecoraftError For invalid bytes. The caller adds whose state it is.
  */
 export function decodeState(bytes: Uint8Array, mutables?: object[]): unknown {
+  if (isPrimitiveTag(bytes[0]!)) {
+    const reader = new ByteReader(bytes);
+    const value = readPrimitive(reader, reader.u8());
+    reader.end();
+    return value;
+  }
   const decoder = new StateDecoder();
   const state = decoder.end(bytes);
   if (mutables) for (const object of decoder.objects) if (isNeverFrozen(object)) mutables.push(object);
   return state;
 }
+
+const NO_READER = new ByteReader(NO_BYTES);
 
 /** The code of an object is its tag times this, plus its flags. 0 if no contents follow. */
 const FLAG_VALUES = 256;
@@ -42,7 +50,7 @@ interface OpenContainer {
 /** Decodes a state while its bytes arrive, and keeps only those that it cannot read yet. */
 export class StateDecoder {
   readonly #isCheckOnly: boolean;
-  #reader = new ByteReader(NO_BYTES);
+  #reader = NO_READER;
   #pending: Uint8Array[] = [];
   #pendingBytes = 0;
   /** Doubles after each attempt without progress, so that a very long value takes linear time. */
@@ -74,7 +82,7 @@ export class StateDecoder {
     this.#pending.push(bytes);
     this.#pendingBytes += bytes.length;
     if (this.#pendingBytes < this.#wantedBytes) return;
-    const input = this.#takePending();
+    const input = this.#pending.length === 1 ? bytes : concatBytes(this.#pending);
     const mark = this.#mark;
     try {
       this.#read(input);
@@ -94,14 +102,9 @@ export class StateDecoder {
    * @throws DecoraftError See {@link decodeState}.
    */
   end(bytes: Uint8Array = NO_BYTES): unknown {
-    this.#pending.push(bytes);
-    this.#read(this.#takePending());
+    this.#read(this.#pending.length === 0 ? bytes : concatBytes([...this.#pending, bytes]));
     this.#reader.end();
     return this.#root?.state;
-  }
-
-  #takePending(): Uint8Array {
-    return this.#pending.length === 1 ? this.#pending[0]! : concatBytes(this.#pending);
   }
 
   /** Reads in steps, each of which has no lasting effect if it throws. */
@@ -133,23 +136,8 @@ export class StateDecoder {
 
   #value(): unknown {
     const tag = this.#reader.u8();
-    if (tag >= TAG.shortText) return readText(this.#reader, tag);
+    if (isPrimitiveTag(tag)) return readPrimitive(this.#reader, tag);
     switch (tag) {
-      case TAG.undefined:
-        return undefined;
-      case TAG.null:
-        return null;
-      case TAG.false:
-        return false;
-      case TAG.true:
-        return true;
-      case TAG.number:
-        return this.#number();
-      case TAG.bigint:
-        return this.#bigint();
-      case TAG.text:
-      case TAG.units:
-        return readText(this.#reader, tag);
       case TAG.reference:
         return this.#objects[checkReference(this.#reader.u32(), this.#objectCount, 'object')] ?? DISCARDED;
       case TAG.date:
@@ -239,20 +227,6 @@ export class StateDecoder {
     return key;
   }
 
-  /** V8 would keep an integer from `f64` in an object of its own, and then all values of the same property too. */
-  #number(): number {
-    const number = this.#reader.f64();
-    const integer = number | 0;
-    return Object.is(number, integer) ? integer : number;
-  }
-
-  #bigint(): bigint {
-    const text = this.#reader.text();
-    if (!HEXADECIMAL.test(text))
-      throw corrupted('a bigint contains a character that is not a hexadecimal digit');
-    return text.startsWith('-') ? -BigInt(`0x${text.slice(1)}`) : BigInt(`0x${text}`);
-  }
-
   #memory(): object {
     const code = this.#reader.u8();
     const bytes = this.#reader.bytes();
@@ -274,6 +248,41 @@ export class StateDecoder {
     if (typeof prototype !== 'object' || !Reflect.setPrototypeOf(object, prototype))
       throw corrupted('an object has an invalid prototype');
   }
+}
+
+const isPrimitiveTag = (tag: number): boolean => tag <= TAG.units || tag >= TAG.shortText;
+
+function readPrimitive(reader: ByteReader, tag: number): unknown {
+  switch (tag) {
+    case TAG.undefined:
+      return undefined;
+    case TAG.null:
+      return null;
+    case TAG.false:
+      return false;
+    case TAG.true:
+      return true;
+    case TAG.number:
+      return readNumber(reader);
+    case TAG.bigint:
+      return readBigint(reader);
+    default:
+      return readText(reader, tag);
+  }
+}
+
+/** V8 would keep an integer from `f64` in an object of its own, and then all values of the same property too. */
+function readNumber(reader: ByteReader): number {
+  const number = reader.f64();
+  const integer = number | 0;
+  return Object.is(number, integer) ? integer : number;
+}
+
+function readBigint(reader: ByteReader): bigint {
+  const text = reader.text();
+  if (!HEXADECIMAL.test(text))
+    throw corrupted('a bigint contains a character that is not a hexadecimal digit');
+  return text.startsWith('-') ? -BigInt(`0x${text.slice(1)}`) : BigInt(`0x${text}`);
 }
 
 /** Checks the number of one of `count` objects or keys. */

@@ -33,23 +33,27 @@ import { findHandler } from './proxies/handler.js';
 /** Growing a Map to this size blocks the event loop for about 50 ms. Smaller Maps would need more lookups. */
 const MAX_NUMBERS_PER_MAP = 1 << 19;
 
-/** Numbers objects from 0, in the order in which they are added. */
+/** Numbers objects from 0, in the order in which they are added. Most values have only one, which needs no Map. */
 class ObjectNumbers {
-  readonly #full: Map<object, number>[] = [];
-  #last = new Map<object, number>();
+  #first: object | undefined;
+  #others: Map<object, number>[] | undefined;
+  #count = 0;
 
   get(value: object): number | undefined {
-    let number = this.#last.get(value);
-    for (let at = 0; number === undefined && at < this.#full.length; at++)
-      number = this.#full[at]!.get(value);
+    let number = value === this.#first ? 0 : undefined;
+    for (let at = (this.#others?.length ?? 0) - 1; number === undefined && at >= 0; at--)
+      number = this.#others![at]!.get(value);
     return number;
   }
 
   add(value: object): void {
-    this.#last.set(value, this.#full.length * MAX_NUMBERS_PER_MAP + this.#last.size);
-    if (this.#last.size < MAX_NUMBERS_PER_MAP) return;
-    this.#full.push(this.#last);
-    this.#last = new Map();
+    const number = this.#count++;
+    if (number === 0) this.#first = value;
+    else {
+      this.#others ??= [];
+      if (number % MAX_NUMBERS_PER_MAP === 1) this.#others.push(new Map());
+      this.#others.at(-1)!.set(value, number);
+    }
   }
 }
 
@@ -110,11 +114,34 @@ export interface EncodedValue {
  * @throws DecoraftError `InvalidArgument` for each value that `Intake` would refuse for a field.
  */
 export function encodeRowValue(given: unknown, where: string, isExact: boolean): EncodedValue {
+  if (isSimple(given)) {
+    const value = writeSimple(new ByteWriter(16), given).finish();
+    return { objects: undefined, value, valueWeight: value.length };
+  }
   const encoder = new StateEncoder(given, where, isExact ? 'exact row' : 'row');
   const value = encoder.next(Infinity) ?? NO_BYTES;
   const { objects } = encoder;
   if (objects && haveOverlap(objects)) throw createRefusal(where, OVERLAP);
   return { objects, value, valueWeight: value.length + weighHoles(encoder.holeCount) };
+}
+
+/** A primitive that needs no check. */
+type Simple = undefined | null | boolean | number | string;
+
+const isSimple = (value: unknown): value is Simple =>
+  typeof value === 'number' ||
+  typeof value === 'string' ||
+  typeof value === 'boolean' ||
+  value === undefined ||
+  value === null;
+
+function writeSimple(writer: ByteWriter, value: Simple): ByteWriter {
+  // NaN has many representations, and platforms differ in which they produce.
+  if (typeof value === 'number') writer.u8(TAG.number).f64(Number.isNaN(value) ? Number.NaN : value);
+  else if (typeof value === 'string') writeText(writer, value);
+  else if (typeof value === 'boolean') writer.u8(value ? TAG.true : TAG.false);
+  else writer.u8(value === null ? TAG.null : TAG.undefined);
+  return writer;
 }
 
 /** A container whose contents are being written, with the progress. The contents may come from its image. */
@@ -148,7 +175,9 @@ export class StateEncoder {
   /** Objects numbered in traversal order. */
   readonly #numbers = new ObjectNumbers();
   readonly #images = new BeforeImages();
-  readonly #keys = new Map<string, number>();
+  /** The numbers of the keys. Those of the first object cannot repeat, so the second creates this from {@link #firstKeys}. */
+  #keys: Map<string, number> | undefined;
+  #firstKeys: readonly string[] | undefined;
   /** Containers whose contents must be written, in order of their numbers. */
   readonly #containers = new ContainerQueue();
   /** Containers with the tag `irregular`. */
@@ -216,25 +245,12 @@ export class StateEncoder {
   }
 
   #value(value: unknown, owner: Container | undefined, segment: PathSegment): void {
-    const writer = this.#writer;
-    switch (typeof value) {
-      case 'undefined':
-        return void writer.u8(TAG.undefined);
-      case 'boolean':
-        return void writer.u8(value ? TAG.true : TAG.false);
-      case 'number':
-        // NaN has many representations, and platforms differ in which they produce.
-        return void writer.u8(TAG.number).f64(Number.isNaN(value) ? Number.NaN : value);
-      case 'bigint':
-        this.#checkRow(describeNonData(value), segment);
-        return void writer.u8(TAG.bigint).text(value.toString(16));
-      case 'string':
-        return writeText(writer, value);
-      case 'object':
-        return value === null ? void writer.u8(TAG.null) : this.#object(value, owner, segment);
-      default:
-        return this.#rejectValue(value, owner, segment);
-    }
+    if (isSimple(value)) writeSimple(this.#writer, value);
+    else if (typeof value === 'object') this.#object(value, owner, segment);
+    else if (typeof value === 'bigint') {
+      this.#checkRow(describeNonData(value), segment);
+      this.#writer.u8(TAG.bigint).text(value.toString(16));
+    } else this.#rejectValue(value, owner, segment);
   }
 
   #object(value: object, owner: Container | undefined, segment: PathSegment): void {
@@ -265,8 +281,8 @@ export class StateEncoder {
   #admit(object: object): void {
     const loss = findLoss(object, 'row');
     if (loss) throw createRefusal(this.#where, loss);
-    this.objects ??= [];
-    this.objects.push(object);
+    if (this.objects) this.objects.push(object);
+    else this.objects = [object];
   }
 
   #plain(value: Container, image: object): void {
@@ -351,6 +367,8 @@ export class StateEncoder {
 
   #beginObject(container: Container, object: object): OpenContainer {
     const keys = Object.keys(object);
+    this.#keys ??= this.#firstKeys && new Map(this.#firstKeys.map((key, number) => [key, number]));
+    this.#firstKeys ??= keys;
     this.#writer.u32(keys.length);
     return { kind: 'object', container, at: 0, object, keys };
   }
@@ -368,9 +386,9 @@ export class StateEncoder {
 
   /** Writes a repeated key as a number. */
   #key(key: string): void {
-    const number = this.#keys.get(key);
+    const number = this.#keys?.get(key);
     if (number === undefined) {
-      this.#keys.set(key, this.#keys.size);
+      this.#keys?.set(key, this.#keys.size);
       writeText(this.#writer, key);
     } else if (number < SHORT_KEYS) this.#writer.u8(TAG.shortKey + number);
     else this.#writer.u8(TAG.knownKey).u32(number);

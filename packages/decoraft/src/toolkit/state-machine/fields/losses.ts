@@ -133,14 +133,12 @@ const describeExtraProperty = (object: object, key?: string): Fault =>
  * leaves out the properties that no rollback could remove, because all later commands would fail until a restart.
  */
 export function listUnusualFields(instance: object): readonly (string | symbol)[] {
-  const keys: (string | symbol)[] = [];
-  for (const symbol of Object.getOwnPropertySymbols(instance))
-    if (Object.getOwnPropertyDescriptor(instance, symbol)!.configurable) keys.push(symbol);
-  for (const name of Object.getOwnPropertyNames(instance)) {
-    const { configurable, enumerable, value, writable } = Object.getOwnPropertyDescriptor(instance, name)!;
-    if (configurable && !(enumerable && writable) && typeof value !== 'function') keys.push(name);
-  }
-  return keys;
+  return Reflect.ownKeys(instance).filter((key) => {
+    const { configurable, enumerable, value, writable } = Object.getOwnPropertyDescriptor(instance, key)!;
+    return (
+      configurable && (typeof key === 'symbol' || (!(enumerable && writable) && typeof value !== 'function'))
+    );
+  });
 }
 
 export const describeUnusualField = (key: string | symbol): Fault =>

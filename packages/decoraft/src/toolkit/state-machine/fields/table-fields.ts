@@ -130,9 +130,10 @@ export function encodeRow(
     throw new DecoraftError('InvalidArgument', `${where}: ${problem}; divide it among several rows`);
   }
   // An index must see the same value as when it is rebuilt from the stored row.
-  const copy = Object.keys(indexes).length > 0 ? decodeState(value) : undefined;
+  const names = Object.keys(indexes);
+  const copy = names.length > 0 ? decodeState(value) : undefined;
   const indexKeys: Record<string, readonly RowKey[]> = {};
-  for (const name of Object.keys(indexes)) {
+  for (const name of names) {
     const index = indexes[name]!;
     const place = `${where}.index('${name}')`;
     const keys = listIndexKeys(index, { key: decodeKey(key, 0)[0], value: copy }, realm, place);

@@ -245,7 +245,7 @@ export class UndoLog implements Recorder, Owner {
     const id = this.traceRead(holder, ACCESS.value, key, value);
     if (!isReference(value)) return value;
     const proxies = this.#proxies ?? this.#borrow();
-    const handler = proxies.find(value);
+    const handler = proxies.findPart(value, holder, key);
     if (handler?.callNumber === proxies.callNumber) return handler.proxy;
     if (handler) return this.#reach(handler, holder, key, id);
     const known = this.#others?.get(value);

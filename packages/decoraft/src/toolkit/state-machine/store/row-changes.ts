@@ -62,8 +62,7 @@ export class RowChanges {
 
   /** Returns the changes of one machine, across its entities. */
   getDraft(store: MachineStore): Draft {
-    const known = this.#drafts.find((draft) => draft.store === store);
-    if (known) return known;
+    for (const known of this.#drafts) if (known.store === store) return known;
     const draft = new Draft(store);
     this.#drafts.push(draft);
     return draft;

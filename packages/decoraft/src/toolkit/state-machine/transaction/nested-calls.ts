@@ -492,13 +492,9 @@ export class NestedCalls implements EntityCaller, PartRunner, RuleRunner {
 
   #read<Result>(machine: RegisteredMachine, where: string, read: InstanceReader<Result>): Result {
     const { live, proxies } = this.#group;
-    return readInstance(
-      machine,
-      where,
-      live.observe(machine),
-      read,
-      this.#root.command ? undefined : proxies,
-    );
+    const { command, isLogged } = this.#root;
+    const options = { cache: command ? undefined : proxies, isUnlogged: !isLogged };
+    return readInstance(machine, where, live.observe(machine), read, options);
   }
 
   /** Runs code of an instance in a new frame. */

@@ -2,7 +2,7 @@ import { MAX_VALUE_ITEMS } from '../../../base/index.js';
 import { SPARSE_ARRAY } from '../intake.js';
 import { ALL_KEYS, countHoles, isPosition, replaceTail } from '../object-graph.js';
 import { REMOVED } from '../value-digest.js';
-import { forNames, NativeIterator, replaceMethods } from './handler.js';
+import { forNames, type Handler, NativeIterator, replaceMethods } from './handler.js';
 import { ObjectHandler } from './objects.js';
 
 /** A native `splice` takes its elements as arguments, which need room on the stack. */
@@ -11,6 +11,9 @@ const MAX_SPLICED = 100;
 const MAX_RESTORED = 8_192;
 
 export class ArrayHandler extends ObjectHandler<unknown[]> {
+  /** The handlers that earlier loops have found, by position. The elements may have moved since. */
+  readonly elements: (Handler | undefined)[] = [];
+
   override get(target: object, key: string | symbol): unknown {
     const value = super.get(target, key);
     return typeof value === 'function' ? (METHODS.get(key) ?? value) : value;

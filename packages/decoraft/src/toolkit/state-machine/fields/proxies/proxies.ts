@@ -66,6 +66,14 @@ export class Proxies implements Lender {
     return this.#handlers.get(source);
   }
 
+  /** Like {@link find}, for a part of another object. Searching a large Map for each element would dominate a loop. */
+  findPart(source: object, holder: Handler | undefined, key: unknown): Handler | undefined {
+    if (typeof key !== 'number' || !(holder instanceof ArrayHandler)) return this.find(source);
+    const { elements } = holder;
+    if (elements[key]?.source !== source) elements[key] = this.find(source);
+    return elements[key];
+  }
+
   /**
    * Creates a proxy that later calls can use too. Returns `undefined` for a date, binary data or a secret, and for a
    * frozen or sealed object: its stand-in would keep the dates and the binary data of one call.

@@ -2,8 +2,8 @@ import { type CacheBudget, CacheItem } from '../../../rows/index.js';
 import type { NamedMachine } from '../machine-state.js';
 import { Proxies } from './proxies.js';
 
-/** A proxy, its handler, and its place in a Map. */
-const PROXY_BYTES = 176;
+/** A proxy, its handler, and its places in a Map and in the handler of an array. */
+const PROXY_BYTES = 184;
 /** Creating fewer proxies again costs little, compared with the rest of a call. */
 const MIN_KEPT = 32;
 /** The proxies of one instance may take this part of the budget. */

@@ -7,10 +7,11 @@
  * | object                    | view                           | a write is noticed          |
  * | ------------------------- | ------------------------------ | --------------------------- |
  * | object, array, Map or Set | a proxy: see `proxies/`        | before it happens           |
+ * | frozen with all its parts | itself, outside of the log      | by the engine, which throws |
  * | date or binary data       | a copy, which native code needs | after the run, in that copy |
  *
- * No write reaches the state, so there is nothing to undo, even if a time limit ends the code. A write fails the call,
- * also if the code catches its error. The views also report each read, which is how a live query finds its inputs.
+ * No write reaches the state, so there is nothing to undo, even if a time limit ends the code. A write to a view
+ * fails the call, also if the code catches its error. The views also report each read, which is how a live query finds its inputs.
  *
  * A run has one view for each object, so `===` and `includes` work. Within a command, the objects are the proxies of
  * its undo log, so the views show its pending changes.
@@ -24,7 +25,7 @@ import { DecoraftError, getBytes, getDataKind, rethrowFault } from '../../../bas
 import { resetScope } from '../../realm/realm.js';
 import { findBug, WRITES_FROZEN } from '../bugs.js';
 import { copyContent, haveEqualBytes } from '../content-copy.js';
-import { ALL_KEYS, type Collection, insert } from '../object-graph.js';
+import { ALL_KEYS, type Collection, insert, isImmutable } from '../object-graph.js';
 import { type Call, Handler, unwrap } from '../proxies/handler.js';
 import { Proxies } from '../proxies/proxies.js';
 import type { ProxiedInstance, ProxyCache } from '../proxies/proxy-cache.js';
@@ -45,6 +46,8 @@ export interface ReadOnlyOptions {
   /** Keeps the proxies of {@link machine}. Must be missing while a command may be changing that. */
   readonly cache?: ProxyCache | undefined;
   readonly machine?: ProxiedInstance;
+  /** Whether no replicated outcome depends on the run. Logs rely on the views of frozen objects, and their errors. */
+  readonly isUnlogged?: boolean | undefined;
 }
 
 /** The error of a call whose code has tried to write. Its `cause` is the bug, with the stack of the write. */
@@ -125,6 +128,8 @@ export class ReadOnlyRun implements Call {
   #copies: Map<object, ViewSource> | undefined;
   /** Names the line that has read the traced object. Native code may write where no proxy sees it. */
   #refusalOfTraced: Error | undefined;
+  /** The place of the last object that the code has received without a view. */
+  #frozenPlace: unknown;
 
   constructor(reading: ReadOnlyOptions, options: RunOptions) {
     this.#reading = reading;
@@ -153,16 +158,18 @@ export class ReadOnlyRun implements Call {
    *
    * @param place Names the value in errors, such as `this.posts`. Its parts have the same place.
    */
-  view(value: unknown, place: unknown): unknown {
+  view(value: unknown, place: unknown, holder?: Handler, key?: unknown): unknown {
     if (typeof value !== 'object' || value === null) return value;
     const proxies = this.#proxies ?? this.#borrow();
-    const handler = this.#isCopied(value) ? undefined : (proxies.find(value) ?? proxies.add(value));
+    const handler = this.#isCopied(value)
+      ? undefined
+      : (proxies.findPart(value, holder, key) ?? proxies.add(value));
     if (!handler) return this.#views?.get(value) ?? this.#createView(value, place);
     return handler.callNumber === proxies.callNumber ? handler.proxy : this.#reach(handler, place);
   }
 
-  show(value: unknown, holder: Handler): unknown {
-    return typeof value === 'object' ? this.view(value, holder.key) : value;
+  show(value: unknown, holder: Handler, key: unknown): unknown {
+    return typeof value === 'object' ? this.view(value, holder.key, holder, key) : value;
   }
 
   find(value: unknown): unknown {
@@ -226,11 +233,15 @@ export class ReadOnlyRun implements Call {
     // As in `Map.prototype.get.call(view, key)`.
     if (bug.message.includes('incompatible receiver') && this.#options !== COPIED_COLLECTIONS)
       this.nextRun = COPIED_COLLECTIONS;
-    if (this.lastTable === undefined || !WRITES_FROZEN.test(bug.message)) return;
-    bug.message = describeRefusal(
-      `change a row, such as one of this.${this.lastTable}`,
-      `call this.${this.lastTable}.set(key, { ...row, … }) in a @cmd, or work on a copy`,
-    );
+    const { lastTable } = this;
+    if ((lastTable ?? this.#frozenPlace) === undefined || !WRITES_FROZEN.test(bug.message)) return;
+    bug.message =
+      lastTable === undefined
+        ? describeRefusal(`change ${String(this.#frozenPlace)}`)
+        : describeRefusal(
+            `change a row, such as one of this.${lastTable}`,
+            `call this.${lastTable}.set(key, { ...row, … }) in a @cmd, or work on a copy`,
+          );
     lines.set(bug, findLine(bug));
     this.refusal ??= bug;
   }
@@ -251,6 +262,10 @@ export class ReadOnlyRun implements Call {
   #createView(source: object, place: unknown): object {
     const kind = getDataKind(source);
     if (kind === 'secret') return source;
+    if (this.#reading.isUnlogged && isImmutable(source)) {
+      this.#frozenPlace = place;
+      return source;
+    }
     const views = (this.#views ??= new Map<object, object>());
     const isCollection = kind === 'map' || kind === 'set';
     const copy = isCollection ? (kind === 'map' ? new Map() : new Set()) : copyContent(source);

@@ -299,7 +299,10 @@ export class QueryRunner {
       }
     };
     const read = (): Uint8Array =>
-      readInstance(machine, bound.where, live.observe(machine), call, nesting.proxies);
+      readInstance(machine, bound.where, live.observe(machine), call, {
+        cache: nesting.proxies,
+        isUnlogged: true,
+      });
     try {
       return nested.runQuery(bound.where, read);
     } catch (thrown) {

@@ -1,6 +1,5 @@
 /** The entries that the record of an entity, or the row of a table, stores for its indexes. */
 import { type ByteReader, bytesToKey, type ByteWriter, type RowKey } from '../../../base/index.js';
-import { readMany } from '../../../protocol/index.js';
 
 /** The place of an entity or row in one index. It is stored with that holder, and so moves with it in a split. */
 export interface StoredEntry {
@@ -31,6 +30,10 @@ export function writeEntries(writer: ByteWriter, entries: Entries): void {
 }
 
 export function readEntries(reader: ByteReader): Entries {
-  const readPart = (): string => bytesToKey(reader.raw(reader.u16()));
-  return readMany(reader, () => ({ index: readPart(), key: readPart(), value: readPart() }));
+  const entries: StoredEntry[] = [];
+  for (let left = reader.u32(); left > 0; left--)
+    entries.push({ index: readPart(reader), key: readPart(reader), value: readPart(reader) });
+  return entries.length > 0 ? entries : NO_ENTRIES;
 }
+
+const readPart = (reader: ByteReader): string => bytesToKey(reader.raw(reader.u16()));

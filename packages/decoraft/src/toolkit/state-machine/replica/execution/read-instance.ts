@@ -7,8 +7,7 @@ import { getContext } from '../../realm/context.js';
 import { findRealm, runPure } from '../../realm/realm.js';
 import { ALL_KEYS, type Properties } from '../../fields/object-graph.js';
 import { hasPrivateMethods } from '../../fields/private-fields.js';
-import type { ProxyCache } from '../../fields/proxies/proxy-cache.js';
-import { type ReadOnlyRun, runReadOnly } from '../../fields/read-only/read-only-run.js';
+import { type ReadOnlyOptions, type ReadOnlyRun, runReadOnly } from '../../fields/read-only/read-only-run.js';
 import { getTable, listTables } from '../../fields/table-fields.js';
 import type { InstanceObserver } from '../live/reads.js';
 import { constructLike } from '../machines/definition.js';
@@ -25,19 +24,18 @@ const WITHOUT_VIEWS: ResultUnwrapper = { unwrapResult: (result) => result };
  * Calls `read` with a view of the instance, perhaps several times. Needs a context of its own. Throws like `runReadOnly`.
  *
  * @param where Names the code in errors.
- * @param cache Must be missing within a command.
  */
 export function readInstance<Result>(
   machine: RegisteredMachine,
   where: string,
   observer: InstanceObserver | undefined,
   read: InstanceReader<Result>,
-  cache?: ProxyCache,
+  { cache, isUnlogged }: Pick<ReadOnlyOptions, 'cache' | 'isUnlogged'> = {},
 ): Result {
   const { instance, isTransactional } = machine;
   // A machine without rollback has only code of Decoraft.
   if (!isTransactional) return read(instance, WITHOUT_VIEWS);
-  return runReadOnly({ where, observer: observer?.objects, cache, machine }, (run) => {
+  return runReadOnly({ where, observer: observer?.objects, cache, isUnlogged, machine }, (run) => {
     const view = new InstanceView(instance, run, observer);
     getContext().reader = view;
     try {

@@ -49,8 +49,11 @@ export function migrateState(
   steps: readonly MigrationStep[],
   target: RegisteredMachine,
 ): Fields {
-  const { rows, state } = migrateFields(stored, steps, target);
-  setInitialRows(target, rows);
+  const { rows, state } =
+    steps.length > 0
+      ? migrateFields(stored, steps, target)
+      : { rows: undefined, state: decodeFields(stored, target) };
+  if (rows) setInitialRows(target, rows);
   addInitialFields(state, target, stored.deletedFields);
   return state;
 }
@@ -77,13 +80,16 @@ export function migrateFields(
   });
 }
 
+const decodeFields = ({ state }: StoredFields, { name }: Pick<RegisteredMachine, 'name'>): Fields =>
+  decodeStored(state, `machine ${name}`) as Fields;
+
 function runSteps(
   stored: StoredFields,
   steps: readonly MigrationStep[],
   target: Pick<RegisteredMachine, 'key' | 'name'>,
   sources: Sources,
 ): Migrated {
-  let state = decodeStored(stored.state, `machine ${target.name}`) as Fields;
+  let state = decodeFields(stored, target);
   let rows: NewRows = {};
   for (const step of steps) {
     addInitialFields(state, step.before, stored.deletedFields);

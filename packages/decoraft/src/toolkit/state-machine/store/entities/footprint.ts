@@ -48,9 +48,8 @@ export class Footprint {
       this.#measuredBytes = OVERHEAD_BYTES + (machine ? weighInstance(machine) : 0);
       for (const { args } of header.timers) this.#measuredBytes += TIMER_BYTES + args.length;
     }
-    // A changed entity keeps its old record until it is written back.
-    const kept = record ?? stored;
-    const stateBytes = typeof kept === 'string' || kept instanceof Uint8Array ? kept.length : DIGEST_BYTES;
+    // A changed entity keeps a small old record until it is written back.
+    const stateBytes = record?.length ?? (typeof stored === 'string' ? stored.length : DIGEST_BYTES);
     const meterBytes = header.meter
       ? SHARE_BYTES * (header.meter.shares.length + header.meter.writes.length)
       : 0;

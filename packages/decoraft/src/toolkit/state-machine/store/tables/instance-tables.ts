@@ -193,7 +193,7 @@ export class InstanceTables implements OpenTables {
     const { machine, store } = this;
     const { failedBehaviour, name, version } = head;
     const declaredIndexes = this.#identifyIndexes(name);
-    const haveValuesChanged = listConversions(newMigrations, name).length > 0;
+    const haveValuesChanged = newMigrations.length > 0 && listConversions(newMigrations, name).length > 0;
     const mayRepairFailure = failedBehaviour !== 0 && failedBehaviour !== store.behaviour;
     if (declaredIndexes !== head.declaredIndexes || haveValuesChanged || mayRepairFailure)
       this.setHead({ ...head, declaredIndexes, isBlocked: false, rewriteAfter: '', failedBehaviour: 0 });

@@ -37,6 +37,8 @@ export interface IndexedRow extends DecodedRow {
   readonly indexKey: OrderedKey;
 }
 
+/** A range finds the contents of this many rows in one short loop, so that the processor fetches them at the same time. */
+const BATCH_ROWS = 32;
 const INDEX_FILTERS = [...KEY_FILTERS, 'equals'];
 const RANGE_OPTIONS: Readonly<Record<KeyKind, SelectionOptions>> = {
   table: { filters: KEY_FILTERS, others: ['after', 'reverse', 'limit'] },
@@ -77,15 +79,17 @@ export class RowOrder<Item extends DecodedRow> implements KeySpace {
     const after = range.after === undefined ? undefined : this.#toPosition(range.after);
     const items: Item[] = [];
     let bytes = 0;
-    for (const found of this.#rows.scan(toRowRange(this, range, { after }), range.limit)) {
-      const content = this.#getContent(found);
-      bytes += content.valueBytes;
-      if (bytes > maxRangeBytes) {
-        const problem = `the rows of a range take more than ${maxRangeBytes} bytes`;
-        throw new DecoraftError('InvalidArgument', `${place}: ${problem}; lower its limit`);
+    const found = this.#rows.scan(toRowRange(this, range, { after }), range.limit);
+    for (const batch of takeBatches(found, range.limit)) {
+      const contents = batch.map((row) => this.#getContent(row));
+      for (let at = 0; at < batch.length; at++) {
+        bytes += contents[at]!.valueBytes;
+        if (bytes > maxRangeBytes) {
+          const problem = `the rows of a range take more than ${maxRangeBytes} bytes`;
+          throw new DecoraftError('InvalidArgument', `${place}: ${problem}; lower its limit`);
+        }
+        items.push(this.#decode(contents[at]!, batch[at]!) as Item);
       }
-      items.push(this.#decode(content, found) as Item);
-      if (items.length === range.limit) break;
     }
     return items;
   }
@@ -136,6 +140,7 @@ export class RowOrder<Item extends DecodedRow> implements KeySpace {
   /** May run a migration. This is a separate step, so that a reader can check its limits first. */
   #decode(content: RowContent, found: MachineRow): DecodedRow | IndexedRow {
     const key = content.readKey();
+    if (!this.#index && !this.#rows.isWatched) return { key, value: this.#rows.readValue(content) };
     const position = this.#rows.getPosition(found, this.base);
     if (!this.#index) return { key, value: this.#rows.handOut(position, content) };
     const [storedIndexKey, keyStart] = decodeKey(position, 0);
@@ -147,4 +152,18 @@ export class RowOrder<Item extends DecodedRow> implements KeySpace {
     const indexKey = indexKeys.find((each) => position.startsWith(encodeKey(each, this.place, 'index')));
     return { indexKey: indexKey ?? storedIndexKey, key, value };
   }
+}
+
+/** Yields the first `limit` rows in batches, and reads no further row. */
+function* takeBatches(rows: Iterable<MachineRow>, limit: number): Iterable<readonly MachineRow[]> {
+  let batch: MachineRow[] = [];
+  let left = limit;
+  for (const row of rows) {
+    batch.push(row);
+    if (--left === 0) break;
+    if (batch.length < BATCH_ROWS) continue;
+    yield batch;
+    batch = [];
+  }
+  yield batch;
 }

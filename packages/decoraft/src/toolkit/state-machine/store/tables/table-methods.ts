@@ -16,6 +16,8 @@ import type { TableRows } from './table-rows.js';
 /** One table as the user's code sees it during one call. The interface `Table` documents the methods. */
 export class OpenTable implements AnyTable {
   readonly #rows: TableRows;
+  /** The latest key, unless it can change. */
+  #last: { readonly key: OrderedKey; readonly encoded: RowKey } | undefined;
 
   constructor(rows: TableRows) {
     this.#rows = rows;
@@ -88,8 +90,12 @@ export class OpenTable implements AnyTable {
     return new RowOrder<IndexedRow>(this.#rows, index);
   }
 
+  /** A write usually follows the read of its row. */
   #encodeKey(key: OrderedKey): RowKey {
-    return encodeKey(key, this.#rows.place);
+    if (this.#last && this.#last.key === key) return this.#last.encoded;
+    const encoded = encodeKey(key, this.#rows.place);
+    if (typeof key !== 'object') this.#last = { key, encoded };
+    return encoded;
   }
 
   #admitWrite(bytes: number): void {

@@ -49,6 +49,7 @@ export class TableRows {
   readonly indexes: IndexSet;
   readonly isExact: boolean;
   readonly #staged: StagedTable | undefined;
+  #last: { readonly prefix: RowKey; readonly key: RowKey; readonly rowKey: RowKey } | undefined;
 
   constructor(tables: InstanceTables, name: string) {
     this.tables = tables;
@@ -73,7 +74,14 @@ export class TableRows {
 
   find(key: RowKey): MachineRow | undefined {
     const { draft, head } = this;
-    return head && draft.find(head.prefix + VALUES + key);
+    return head && draft.find(this.#toRowKey(head, key));
+  }
+
+  /** A write reads its row first. With the same string, V8 neither copies nor hashes the key again. */
+  #toRowKey({ prefix }: TableHead, key: RowKey): RowKey {
+    if (this.#last?.key !== key || this.#last.prefix !== prefix)
+      this.#last = { prefix, key, rowKey: [prefix, VALUES, key].join('') };
+    return this.#last.rowKey;
   }
 
   /** Like `Draft.scan`, for a range of rows or index entries that is relative to the prefix of this table. */
@@ -106,11 +114,15 @@ export class TableRows {
     return value;
   }
 
+  /** Whether the changes of the values that the user's code receives are watched. A query within a command has none to lose. */
+  get isWatched(): boolean {
+    return this.isExact && this.tables.isWritable && !getContext().reader;
+  }
+
   /** Like {@link readValue}, for a value that the user's code receives. */
   handOut(key: RowKey, content: RowContent): unknown {
-    const { isWritable, machine } = this.tables;
-    // A query within a command has no change to lose.
-    if (!this.isExact || !isWritable || getContext().reader) return this.readValue(content);
+    const { machine } = this.tables;
+    if (!this.isWatched) return this.readValue(content);
     const isCurrent = content.version >= machine.version;
     const mutables: object[] = [];
     const value = this.readValue(content, isCurrent ? mutables : undefined);
@@ -185,7 +197,7 @@ export class TableRows {
     const head = this.head ?? tables.addHead(name);
     const stored = current?.value;
     const before = stored && decodeStoredRow(stored);
-    draft.replace(head.prefix + VALUES + key, stored, after && encodeStoredRow(after));
+    draft.replace(this.#toRowKey(head, key), stored, after && encodeStoredRow(after));
     if (before?.entries.length || after?.entries.length)
       this.indexRows.update(key, before?.entries ?? NO_ENTRIES, after?.entries ?? NO_ENTRIES, unique);
     const size = head.size + (after ? 1 : 0) - (before ? 1 : 0);
