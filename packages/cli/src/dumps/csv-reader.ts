@@ -96,7 +96,8 @@ export async function convertCsv(
 
 /** Takes the delimiter that the header has most often. */
 async function readDialect(file: CsvFile): Promise<Dialect> {
-  for await (const { text } of readFilledLines(file)) {
+  for await (const [first] of readFilledLines(file)) {
+    const { text } = first!;
     const dialects = DELIMITERS.map((delimiter) => ({ delimiter, columnCount: countCells(text, delimiter) }));
     return dialects.reduce((best, other) => (other.columnCount > best.columnCount ? other : best));
   }
@@ -115,7 +116,12 @@ async function* readRows(
   dialect: Dialect,
 ): AsyncGenerator<readonly ParsedRow[], undefined> {
   const lines = readFilledLines(file);
-  let next = (await lines.next()).value;
+  let rest = [].values() as Iterator<FilledLine, undefined>;
+  async function readMore(): Promise<FilledLine | undefined> {
+    rest = ((await lines.next()).value ?? []).values();
+    return rest.next().value;
+  }
+  let next = await readMore();
   let head: ParsedRow | undefined;
   try {
     for await (const batch of parse(connection, file, dialect)) {
@@ -129,7 +135,7 @@ async function* readRows(
         while (next && expected.length < parsed.length) {
           expected += next.content;
           source += next.text;
-          next = (await lines.next()).value;
+          next = rest.next().value ?? (await readMore());
         }
         if (parsed !== expected) throw createRowError(file, dialect, first!, head);
         const row = { line: first?.number ?? 1, cells, source };
@@ -167,14 +173,20 @@ async function* parse(
   }
 }
 
-/** Yields the lines that have more than {@link SYNTAX}. */
-async function* readFilledLines({ path }: CsvFile): AsyncGenerator<FilledLine, undefined> {
-  for await (const line of readLines(path))
-    // Spreadsheets on a Mac may end their lines with a carriage return alone.
-    for (const [at, text] of line.text.split('\r').entries()) {
-      const content = text.replaceAll(SYNTAX, '');
-      if (content !== '') yield { number: line.number + at, text, content };
-    }
+/** Yields the lines that have more than {@link SYNTAX}, in batches that are not empty. */
+async function* readFilledLines({ path }: CsvFile): AsyncGenerator<readonly FilledLine[], undefined> {
+  for await (const lines of readLines(path)) {
+    const filled = lines.flatMap(splitFilled);
+    if (filled.length > 0) yield filled;
+  }
+}
+
+/** Spreadsheets on a Mac may end their lines with a carriage return alone. */
+function splitFilled(line: Line): readonly FilledLine[] {
+  return line.text
+    .split('\r')
+    .map((text, at) => ({ number: line.number + at, text, content: text.replaceAll(SYNTAX, '') }))
+    .filter(({ content }) => content !== '');
 }
 
 /** Does not quote the row, which may have a secret. */

@@ -162,12 +162,14 @@ export class Database {
     const { size } = await stat(path);
     const onRead = (bytes: number): void =>
       showProgress({ step: 'loading', group: table.name, done: pass * size + bytes, total: 2 * size });
-    for await (const { number, text } of readLines(path, table, onRead)) {
+    for await (const lines of readLines(path, table, onRead)) {
       signal.throwIfAborted();
-      try {
-        onRow(JSON.parse(text) as Cells, text);
-      } catch (cause) {
-        throw new Error(`cannot load ${path}:${number}: ${getErrorMessage(cause)}`, { cause });
+      for (const { number, text } of lines) {
+        try {
+          onRow(JSON.parse(text) as Cells, text);
+        } catch (cause) {
+          throw new Error(`cannot load ${path}:${number}: ${getErrorMessage(cause)}`, { cause });
+        }
       }
     }
   }

@@ -82,7 +82,8 @@ async function* readText(path: string, onRead?: (bytes: number) => void): AsyncG
 }
 
 /**
- * Yields the lines that are not blank. Unlike `node:readline`, it does not end a line at U+2028, which JSON may contain.
+ * Yields the lines that are not blank, in batches, because a promise for each line would cost more than reading it.
+ * Unlike `node:readline`, it does not end a line at U+2028, which JSON may contain.
  *
  * @param table Its description in the manifest. Another number of rows is an error.
  */
@@ -90,25 +91,22 @@ export async function* readLines(
   path: string,
   table?: TableDescription,
   onRead?: (bytes: number) => void,
-): AsyncGenerator<Line> {
+): AsyncGenerator<readonly Line[]> {
   let rest = '';
   let number = 0;
   let rowCount = 0;
-  function* split(piece: string): Generator<Line> {
+  function split(piece: string): readonly Line[] {
     const texts = piece.split('\n');
     texts[0] = rest + texts[0]!;
     rest = texts.pop()!;
     if (rest.length > MAX_LINE_LENGTH)
       throw new Error(`${path}:${number + 1}: the line is too long; write one row per line`);
-    for (const text of texts) {
-      number += 1;
-      if (text.trim() === '') continue;
-      rowCount += 1;
-      yield { number, text };
-    }
+    const lines = texts.map((text) => ({ number: ++number, text })).filter(({ text }) => text.trim() !== '');
+    rowCount += lines.length;
+    return lines;
   }
-  for await (const piece of readText(path, onRead)) yield* split(piece);
-  yield* split('\n');
+  for await (const piece of readText(path, onRead)) yield split(piece);
+  yield split('\n');
   if (!table || rowCount === table.rowCount) return;
   throw new Error(
     `${path} has ${formatCount(rowCount, 'row')}, but was written with ${formatNumber(table.rowCount)}; ` +

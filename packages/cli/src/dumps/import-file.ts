@@ -128,20 +128,22 @@ export async function* readRows(
 ): AsyncGenerator<Row, undefined> {
   const { size } = await stat(path);
   const table = format === 'dump' ? dumped?.table : undefined;
-  for await (const { number, text } of readLines(path, table, (done) =>
-    pass.showProgress(path, done, size),
-  )) {
-    if (pass.isStopped()) return;
-    const place = `${label}${number}`;
-    const row = pass.attempt(place, () => {
-      const cells = format === 'json' ? parseExactJson(text) : tryParseJson(text);
-      // The error of the parser would quote the line, which may have a secret.
-      if (!isPlainObject(cells))
-        throw new Error(`this is not a complete JSON object; ${adviseOnLine(text.trim())}`);
-      return { place, length: text.length, cells, group: readText(cells, COLUMN.group) ?? DEFAULT_GROUP };
-    });
-    if (row) yield row;
+  for await (const lines of readLines(path, table, (done) => pass.showProgress(path, done, size))) {
+    for (const { number, text } of lines) {
+      if (pass.isStopped()) return;
+      const place = `${label}${number}`;
+      const row = pass.attempt(place, () => parseRow(text, place, format));
+      if (row) yield row;
+    }
   }
+}
+
+function parseRow(text: string, place: string, format: ImportFile['format']): Row {
+  const cells = format === 'json' ? parseExactJson(text) : tryParseJson(text);
+  // The error of the parser would quote the line, which may have a secret.
+  if (!isPlainObject(cells))
+    throw new Error(`this is not a complete JSON object; ${adviseOnLine(text.trim())}`);
+  return { place, length: text.length, cells, group: readText(cells, COLUMN.group) ?? DEFAULT_GROUP };
 }
 
 function adviseOnLine(line: string): string {
@@ -160,7 +162,8 @@ export interface Receiver extends Pick<Source, 'field' | 'machine'> {
 /** Each row of the file is stored or kept on its own. */
 export function createFileSource(file: ImportFile, receiver: Receiver): Source {
   const { field, machine } = receiver;
-  const readers = new Map<Target, RowReader>();
+  /** By the group that a row names. */
+  const readers = new Map<string, RowReader>();
   async function createReader(pass: Pass, target: Target): Promise<RowReader> {
     const { dumped, format, selected = dumped ? [dumped] : [] } = file;
     const { activated, state } = target.table;
@@ -181,9 +184,10 @@ export function createFileSource(file: ImportFile, receiver: Receiver): Source {
     field,
     async *read(pass) {
       for await (const row of readRows(pass, file)) {
-        const target = await pass.open(row.group, machine);
-        if (!readers.has(target)) readers.set(target, await createReader(pass, target));
-        const item = pass.attempt(row.place, () => checkRow(readers.get(target)!.read(row), file));
+        const { group, place } = row;
+        if (!readers.has(group))
+          readers.set(group, await createReader(pass, await pass.open(group, machine)));
+        const item = pass.attempt(place, () => checkRow(readers.get(group)!.read(row), file));
         if (item) yield item;
       }
       if (!file.header || readers.size > 0) return;
