@@ -80,7 +80,14 @@ export class MachineRows {
     return row;
   }
 
-  /** The same for {@link list}, with a limit of at least 1. Returns about a megabyte at most. */
+  /** Like {@link find}, for a key that often has no row. The cache keeps the gap up to the next row, or else up to `to`. */
+  findSparse(key: RowKey, to: RowKey): MachineRow | undefined {
+    const cached = this.#isHidden ? undefined : this.cache.find(key);
+    const row = cached === 'unknown' ? this.scan({ from: key, to }, 1).rows[0] : cached;
+    return row?.key === key ? row : undefined;
+  }
+
+  /** Like {@link find} for {@link list}, with a limit of at least 1. Returns about a megabyte at most. */
   scan(range: RowRange, limit: number): ScannedRows {
     const { isReversed } = range;
     const rows: CachedRow[] = [];

@@ -19,6 +19,7 @@ import { compareUsage } from './meter.js';
 import type { Usage } from '../../replica/common/shortage.js';
 
 const USAGE_BYTES = 24;
+const USAGE_RANGE = toPrefixRange(USAGE);
 const PAGE_BYTES = 2 ** 16;
 
 /** The parts of a header that have an index. */
@@ -55,14 +56,17 @@ export class EntityRows {
   }
 
   getUsage(user: string): Usage {
-    const value = this.#rows.find(toUserRow(user))?.value;
-    const reader = value && new ByteReader(value);
-    return { entities: reader?.u53() ?? 0, storedBytes: reader?.u53() ?? 0, timers: reader?.u53() ?? 0 };
+    return decodeUsage(this.#findUsage(toUserRow(user)));
+  }
+
+  /** Each command of a user asks every class, and most have nothing of that user. */
+  #findUsage(row: RowKey): Uint8Array | undefined {
+    return this.#rows.findSparse(row, USAGE_RANGE.to)?.value;
   }
 
   listUsers(limit: number): readonly string[] {
     return this.#rows
-      .list(toPrefixRange(USAGE), limit)
+      .list(USAGE_RANGE, limit)
       .map(([row, value]) =>
         row.length > MAX_USER_BYTES
           ? new ByteReader(value.subarray(USAGE_BYTES)).text()
@@ -155,15 +159,16 @@ export class EntityRows {
 
   #addUsage(user: string, change: Usage): void {
     this.userBytes += change.storedBytes;
-    const { entities, storedBytes, timers } = this.getUsage(user);
-    const sums = [entities + change.entities, storedBytes + change.storedBytes, timers + change.timers];
     const row = toUserRow(user);
+    const before = this.#findUsage(row);
+    const { entities, storedBytes, timers } = decodeUsage(before);
+    const sums = [entities + change.entities, storedBytes + change.storedBytes, timers + change.timers];
     if (!sums.some(Boolean)) return this.#rows.delete(row);
     const writer = new ByteWriter(USAGE_BYTES);
     for (const sum of sums) writer.u53(sum);
     // The key of this row has only a part of the ID.
     if (row.length > MAX_USER_BYTES) writer.text(user);
-    this.#rows.set(row, writer.finish());
+    this.#rows.replace(row, before, writer.finish());
   }
 
   #move(index: RowKey, key: string, from: readonly number[], to: readonly number[]): void {
@@ -176,4 +181,9 @@ export class EntityRows {
   #list(prefix: RowKey, limit: number, from = prefix): readonly RowKey[] {
     return this.#rows.list({ ...toPrefixRange(prefix), from, isKeysOnly: true }, limit).map(([row]) => row);
   }
+}
+
+function decodeUsage(value: Uint8Array | undefined): Usage {
+  const reader = value && new ByteReader(value);
+  return { entities: reader?.u53() ?? 0, storedBytes: reader?.u53() ?? 0, timers: reader?.u53() ?? 0 };
 }
