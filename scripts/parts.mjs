@@ -56,6 +56,7 @@ export const BENCHMARKS = {
   hoard: ['the memory of a node whose users hold all that they may', 'npx tsx bench/hostile/hoard.ts'],
   hostile: ['an honest client during attacks', 'npx tsx bench/hostile/main.ts'],
   indexes: ['changes of a large index', 'npx tsx bench/state/indexes.ts'],
+  interfaces: ['each interface of a node, against PostgreSQL', 'npx tsx bench/application/interfaces.ts'],
   libraries: [
     'a command with dayjs or Zod',
     'npm install --prefix bench/libraries --no-package-lock --silent && npx tsx bench/libraries/main.ts',

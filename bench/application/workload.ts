@@ -26,7 +26,7 @@ const draw = (purpose: string, ordinal: number, count: number): number =>
   stableHash(`${purpose} ${ordinal}`) % count;
 
 /** Returns a text that differs for each ordinal, so that compression does not favour a system. */
-function createText(ordinal: number, length: number): string {
+export function createText(ordinal: number, length: number): string {
   let text = '';
   while (text.length < length) text += hash('sha512', `${ordinal} ${length} ${text.length}`);
   return text.slice(0, length);
