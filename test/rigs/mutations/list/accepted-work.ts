@@ -9,7 +9,7 @@ export const ACCEPTED_WORK: readonly Mutation[] = [
     name: 'a transient condition fails a message or timer for good',
     focus: 'busy',
     file: `${MACHINE}/replica/calls/run-command.ts`,
-    find: "return { kind: 'no-room', error, shortage: reason.shortage, nextPayer: obstacles.nextPayer };",
+    find: "return { kind: 'no-room', error, shortage: reason.shortage, nextPayer: command.nextPayer };",
     replace: "return { kind: 'failed', error, thrown };",
   },
   {
@@ -39,8 +39,8 @@ export const ACCEPTED_WORK: readonly Mutation[] = [
     name: 'room: a need only covers the first request that does not fit',
     test: 'test/toolkit/state-machine/messages/room.test.ts',
     file: 'packages/decoraft/src/toolkit/state-machine/replica/execution/obstacles.ts',
-    find: 'if (!this.shortage?.isTooLarge)',
-    replace: 'if (!this.shortage)',
+    find: 'if (!command.shortage?.isTooLarge)',
+    replace: 'if (!command.shortage)',
   },
   {
     name: 'room: a letter waits for itself',

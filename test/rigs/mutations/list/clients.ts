@@ -8,7 +8,7 @@ export const CLIENTS: readonly Mutation[] = [
     point: 'C39',
     focus: 'common',
     file: 'packages/decoraft/src/toolkit/state-machine/replica/sessions/sessions.ts',
-    find: '    session.replies.set(origin.sequence, reply);\n',
+    find: '    session.replies.set(sequence, reply);\n',
     replace: '',
   },
   {
@@ -71,8 +71,8 @@ export const CLIENTS: readonly Mutation[] = [
     point: 'C39',
     focus: 'retries',
     file: 'packages/decoraft/src/toolkit/state-machine/replica/sessions/sessions.ts',
-    find: '    const reply = execute();\n',
-    replace: "    const reply = execute();\n    if (reply.outcome.kind === 'error') return reply;\n",
+    find: "reply.outcome.kind === 'error' && reply.outcome.code === 'SchemaMismatch'",
+    replace: "reply.outcome.kind === 'error'",
   },
   {
     name: 'sessions expire by the wall clock',
@@ -113,8 +113,8 @@ export const CLIENTS: readonly Mutation[] = [
     name: 'all events of a command have the same position',
     point: 'C41',
     focus: 'common',
-    file: 'packages/decoraft/src/toolkit/state-machine/transaction/changes.ts',
-    find: 'position.ordinals.next + changes.eventCount +',
+    file: 'packages/decoraft/src/toolkit/state-machine/transaction/command.ts',
+    find: 'command.ordinals.next + command.eventCount +',
     replace: '',
   },
   {

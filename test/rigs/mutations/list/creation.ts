@@ -7,9 +7,9 @@ export const CREATION: readonly Mutation[] = [
   {
     name: 'creation: a late command brings an entity back',
     test: TEST,
-    file: `${MACHINE}/transaction/transaction.ts`,
-    find: 'stored?.entity.exists === false',
-    replace: 'stored && false',
+    file: 'packages/decoraft/src/toolkit/state-machine/transaction/pipeline.ts',
+    find: 'operation.needsEntity && stored?.entity.exists === false',
+    replace: 'operation.needsEntity && stored && false',
   },
   {
     name: 'creation: a nested call brings an entity back',

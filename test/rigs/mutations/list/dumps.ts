@@ -163,7 +163,7 @@ export const DUMPS: readonly Mutation[] = [
   {
     name: 'import: a new entity takes a unique key of another',
     file: `${SOURCE}/toolkit/state-machine/transaction/create-record.ts`,
-    find: 'changes.rows.assertUnique();',
+    find: 'command.rows.assertUnique();',
     replace: '',
     test: COMMANDS,
     title: 'imports CSV',
@@ -194,9 +194,9 @@ export const DUMPS: readonly Mutation[] = [
   },
   {
     name: 'dump: a scan of records misses the changes in the cache',
-    file: `${SOURCE}/toolkit/state-machine/store/entities/entity-store.ts`,
-    find: 'isStale[at] ?',
-    replace: 'isStale[at] && listed.length === 0 ?',
+    file: 'packages/decoraft/src/toolkit/rows/machine-rows.ts',
+    find: '!range.isKeysOnly && store.hasDirtyItems',
+    replace: '!range.isKeysOnly && !store',
     test: RECORDS,
     title: 'follow the last snapshot',
   },

@@ -244,9 +244,9 @@ export const INDEXES: readonly Mutation[] = [
     name: 'indexes: a refused command keeps its index entries',
     test: 'test/toolkit/state-machine/indexes/parts.test.ts',
     file: 'packages/decoraft/src/toolkit/state-machine/transaction/commit.ts',
-    find: 'checkCharges(changes);',
+    find: 'checkCharges(command);',
     replace:
-      'if (first.record) first.record.stored.entity.header.entries = first.record.entries; checkCharges(changes);',
+      'if (first.record) first.record.stored.entity.header.entries = first.record.entries; checkCharges(command);',
   },
   {
     name: 'indexes: a live page fails while its index is built',

@@ -18,9 +18,9 @@ export const NESTED_CALLS: readonly Mutation[] = [
   {
     name: 'nested calls: a caught failure commits',
     test: CALLS,
-    file: `${MACHINE}/transaction/nested-calls.ts`,
-    find: 'if (this.#isDoomed) throw this.#failure;\n      return result;',
-    replace: 'return result;',
+    file: 'packages/decoraft/src/toolkit/state-machine/transaction/pipeline.ts',
+    find: 'nested.assertNotDoomed();',
+    replace: '',
   },
   {
     name: 'nested calls: a caller shares objects with its receiver',
@@ -61,7 +61,7 @@ export const NESTED_CALLS: readonly Mutation[] = [
     name: 'nested calls: an open snapshot contains later changes',
     test: PROGRAMS,
     file: `${MACHINE}/store/entities/entity-visit.ts`,
-    find: 'if (entity.exists && entity.unsaved?.isInView()) entity.keepState();',
+    find: 'if (entity.exists && entity.isInView) entity.keepState();',
     replace: '',
   },
   {
@@ -82,7 +82,7 @@ export const NESTED_CALLS: readonly Mutation[] = [
     name: 'nested calls: a timer fails while its receiver is not ready',
     test: 'test/toolkit/state-machine/upgrades/application.test.ts',
     file: `${MACHINE}/transaction/nested-calls.ts`,
-    find: 'obstacles.transientError ??= DecoraftError.from(reason);',
+    find: 'command.transientError ??= DecoraftError.from(reason);',
     replace: 'void 0;',
   },
   {
@@ -123,8 +123,8 @@ export const NESTED_CALLS: readonly Mutation[] = [
   },
   {
     name: 'nested calls: a getter adds changes after the checks',
-    file: `${MACHINE}/transaction/command.ts`,
-    find: 'context.endMethod(position.time);',
+    file: 'packages/decoraft/src/toolkit/state-machine/transaction/pipeline.ts',
+    find: 'context.endMethod(command.time);',
     replace: '',
     test: 'test/toolkit/state-machine/nested/contexts.test.ts',
   },

@@ -17,8 +17,8 @@ export const SPLITS: readonly Mutation[] = [
     point: 'C39',
     focus: 'splits',
     file: 'packages/decoraft/src/toolkit/state-machine/store/entities/entity-store.ts',
-    find: '    this.#ownership.noteChange(this.machine.id, key);\n',
-    replace: '',
+    find: '    entity.prepareChange();\n    this.#ownership.noteChange(this.machine.id, entity.key);\n',
+    replace: '    entity.prepareChange();\n',
   },
   {
     name: 'the parent serves a key that has moved',

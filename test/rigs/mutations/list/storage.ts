@@ -69,7 +69,7 @@ export const STORAGE: readonly Mutation[] = [
     replace: '',
   },
   {
-    name: 'rows: commands wait until a view has saved all deferred rows',
+    name: 'rows: commands wait until a view has written back all dirty items',
     test: 'packages/decoraft/test/toolkit/rows/row-store.slow.test.ts',
     file: 'packages/decoraft/src/toolkit/rows/row-store.ts',
     find: 'unsavedShare > 0 ?',
@@ -83,11 +83,11 @@ export const STORAGE: readonly Mutation[] = [
     replace: 'bytes > 0 || (isHeld && false))',
   },
   {
-    name: 'rows: a view misses a deferred row that changes',
+    name: 'rows: a view misses a dirty entity that changes',
     test: 'packages/decoraft/test/toolkit/rows/row-store.slow.test.ts',
-    file: 'packages/decoraft/src/toolkit/rows/row-store.ts',
-    find: 'this.#layers.length > 1 &&',
-    replace: 'this.#layers.length > 99 &&',
+    file: 'packages/decoraft/src/toolkit/rows/row-source.ts',
+    find: 'if (this.isInView) this.writeBack();',
+    replace: '',
   },
   {
     name: 'rows: a received file is not flushed',

@@ -288,7 +288,7 @@ export const USERS: readonly Mutation[] = [
   {
     name: 'a rule of access does not see commands',
     test,
-    file: 'packages/decoraft/src/toolkit/state-machine/transaction/command.ts',
+    file: 'packages/decoraft/src/toolkit/state-machine/transaction/pipeline.ts',
     find: "(cause === 'client') guard",
     replace: "(cause === 'session-end') guard",
   },
@@ -331,7 +331,7 @@ export const USERS: readonly Mutation[] = [
     name: 'quotas: one entity takes the whole quota',
     test: 'test/toolkit/rpc/limits/small-arguments.test.ts',
     file: 'packages/decoraft/src/toolkit/state-machine/store/entities/meter.ts',
-    find: 'share > getMaxPieceBytes(position)',
+    find: 'share > getMaxPieceBytes(command)',
     replace: 'share < 0',
   },
   {

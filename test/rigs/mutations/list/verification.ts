@@ -149,7 +149,7 @@ export const VERIFICATION: readonly Mutation[] = [
   },
   {
     name: 'healing: a constructor that differs counts as damage',
-    file: `${SOURCES}/toolkit/state-machine/transaction/transaction.ts`,
+    file: 'packages/decoraft/src/toolkit/state-machine/transaction/records.ts',
     find: ' || record?.hasNewFields',
     replace: '',
     test: 'test/toolkit/host/verification/digest.slow.test.ts',

@@ -56,8 +56,10 @@ describe('a switch', () => {
     log.call('shelves.sell', 'top');
     const { supervisor } = replica.calls;
     replica.calls.supervisor = {
-      begin: (call, position) =>
-        position && call.machine.name === 'safe' ? { kind: 'wait' } : supervisor.begin(call, position),
+      begin: (userCall, position) =>
+        position && userCall.machine.name === 'safe'
+          ? { kind: 'wait' }
+          : supervisor.begin(userCall, position),
       end: (failure) => supervisor.end(failure),
     };
     const data = encodeTimestampedProposal(1_000, encodeProposal(propose(next)));

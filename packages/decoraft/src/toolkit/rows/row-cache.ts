@@ -264,7 +264,7 @@ export class RowCache {
   update(key: RowKey, value: Uint8Array | undefined): void {
     this.budget.finishAdditions();
     const old = this.#hashed.get(key);
-    if (old?.page!.isSingle) return this.drop(old.page!);
+    if (old?.page!.isSingle) return this.drop(old.page);
     if (old) this.#release(old);
     const page = old ? old.page : this.#findScanned(key);
     if (!page) return;

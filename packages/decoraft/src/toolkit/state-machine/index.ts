@@ -26,7 +26,7 @@
  *     them for each user, and limits what the user keeps.
  * - `store/`: all that stays on disk: entities, tables and their indexes.
  * - `transaction/`: runs one `Command`, and stores its changes. Start with `pipeline.ts`. `nested-calls.ts` lets a
- *   call reach other entities, and `builtin.ts` runs Decoraft's own machines.
+ *   call reach other entities.
  * - The rest of `replica/` joins all of those. Start with `replica-core.ts`, which applies entries.
  *   - `calls/` checks calls, and runs commands and queries, from `run-command.ts`.
  *   - `snapshot/` saves and restores the state, from `replica-view.ts`.

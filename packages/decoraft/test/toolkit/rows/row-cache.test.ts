@@ -64,7 +64,7 @@ it.each([0, 5_000, 100_000, Infinity])('rows agree with a Map through a cache of
     },
     (key) => [rows.delete(key), model.delete(key)],
     (key) => {
-      const row = rows.find(key);
+      const row = pick(2) === 0 ? rows.find(key) : rows.findSparse(key, EVERYTHING.to);
       expect(row && readText(row)).toBe(show(key));
     },
     (from) => {
@@ -97,6 +97,14 @@ it('reads each key and range from the database only once', async () => {
   const read = () => [rows.find(toKey(1_500)), rows.scan(EVERYTHING, 1_000)];
   expect([countReads(read), countReads(read)]).toEqual([2, 0]);
   expect(countReads(() => [rows.find(toKey(500)), rows.find(`${toKey(500)} is missing`)])).toBe(0);
+});
+
+it('reads the gap after a sparse key only once, and sees a row that is added there', async () => {
+  const { countReads, rows } = await openFilled(Infinity, 10);
+  const find = (key: string) => rows.findSparse(key, EVERYTHING.to)?.value;
+  expect([countReads(() => find('u1')), countReads(() => [find('u1'), find('u2')])]).toEqual([1, 0]);
+  rows.set('u2', toBytes('new'));
+  expect([find('u1'), find('u2')]).toEqual([undefined, toBytes('new')]);
 });
 
 it('replaces a row without reading it, even without a cache', async () => {

@@ -138,13 +138,19 @@ function createTry(stored: StoredEntity | undefined): Try {
 function begin(command: Command, current: Try): Run | undefined {
   const { group, operation } = command;
   const { stored } = current;
-  if (operation.edit && stored?.entity.exists === false) return void createRecord(command, stored);
+  if (operation.edit && stored?.entity.exists === false) {
+    createRecord(command, stored);
+    return undefined;
+  }
   const machine = stored ? stored.store.wake(stored.entity) : group.machines.find(command.machine.id)!.active;
   command.machine = machine;
   command.hasBegun = true;
   // An entity reports its own changes, by the names of its fields.
   current.writes = stored ? undefined : group.live.find(machine.id)?.beginCommand(machine);
-  if (!machine.isTransactional) return void observeKeys(current.writes, () => runBuiltin(command, current));
+  if (!machine.isTransactional) {
+    observeKeys(current.writes, () => runBuiltin(command, current));
+    return undefined;
+  }
   current.nested = createNestedCalls(command);
   checkAccess(command, current.nested);
   // This follows the access rule, so a refused caller cannot find out which entities exist.

@@ -4,14 +4,14 @@
  * Queries, access rules and indexes run on some replicas and not on others, so they must not change the state. They
  * never receive one of its objects. They receive a *view* of it, which reads like the object:
  *
- * | object                    | view                           | a write is noticed          |
- * | ------------------------- | ------------------------------ | --------------------------- |
- * | object, array, Map or Set | a proxy: see `proxies/`        | before it happens           |
+ * | object                    | view                            | a write is noticed          |
+ * | ------------------------- | ------------------------------- | --------------------------- |
+ * | object, array, Map or Set | a proxy: see `proxies/`         | before it happens           |
  * | frozen with all its parts | itself, outside of the log      | by the engine, which throws |
  * | date or binary data       | a copy, which native code needs | after the run, in that copy |
  *
- * No write reaches the state, so there is nothing to undo, even if a time limit ends the code. A write to a view
- * fails the call, also if the code catches its error. The views also report each read, which is how a live query finds its inputs.
+ * No write reaches the state, so there is nothing to undo, even if a time limit ends the code. A write to a view fails
+ * the call, also if the code catches its error. The views report each read, which is how a live query finds its inputs.
  *
  * A run has one view for each object, so `===` and `includes` work. Within a command, the objects are the proxies of
  * its undo log, so the views show its pending changes.
