@@ -1,5 +1,5 @@
 /**
- * `npm run bench -- interfaces [ROWS]` times the marketplace through each interface of one node, beside PostgreSQL:
+ * `npm run bench -- interfaces [ROWS]` times the marketplace through each interface of one node, against PostgreSQL:
  * calls of a backend, of users and over HTTP, and the commands `import`, `dump` and `sql`.
  */
 import { writeFileSync } from 'node:fs';

@@ -179,7 +179,7 @@ export function beginRun(limits?: Interrupter): typeof RUN {
   return RUN;
 }
 
-/** Must follow the run. One that was stopped counts as out of time. */
+/** Must follow the run. A run that was stopped counts as out of time. */
 export function endRun(): Exclude<RunState, typeof RUN> {
   const error = callGuard.fault;
   isDetecting = false;

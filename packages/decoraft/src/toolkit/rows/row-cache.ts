@@ -96,7 +96,7 @@ export class CachedRow implements MachineRow, DirtyItem {
     this.page = page;
   }
 
-  /** Gives a row of the cache another value, and makes it dirty. */
+  /** Replaces the value of a cached row, and makes it dirty. */
   overwrite(value: Uint8Array, top: Layer): void {
     // An open view needs the old value.
     if (this.dirtyIn !== top) this.writeBack();

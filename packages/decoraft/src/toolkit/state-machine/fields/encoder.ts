@@ -175,7 +175,7 @@ export class StateEncoder {
   /** Objects numbered in traversal order. */
   readonly #numbers = new ObjectNumbers();
   readonly #images = new BeforeImages();
-  /** The numbers of the keys. Those of the first object cannot repeat, so the second creates this from {@link #firstKeys}. */
+  /** The numbers of the keys. Keys only repeat from the second object on, which creates this from {@link #firstKeys}. */
   #keys: Map<string, number> | undefined;
   #firstKeys: readonly string[] | undefined;
   /** Containers whose contents must be written, in order of their numbers. */

@@ -59,7 +59,7 @@ export class EntityRows {
     return decodeUsage(this.#findUsage(toUserRow(user)));
   }
 
-  /** Each command of a user asks every class, and most have nothing of that user. */
+  /** Each command of a user reads this row in every class, and most classes have none. */
   #findUsage(row: RowKey): Uint8Array | undefined {
     return this.#rows.findSparse(row, USAGE_RANGE.to)?.value;
   }
