@@ -113,6 +113,9 @@ async function administer<Result>(work: (admin: ClusterAdmin) => Promise<Result>
 describe.each(PLACES)('damage in %s', (where) => {
   it.each(['a', 'b'])('of node %s is replaced by the state of the majority', async (id) => {
     await start(where);
+    // A new entity is stored at once. A later change leaves it dirty, so that the comparison encodes the cached copy.
+    await cluster.during(thread.run('post', TEXT));
+    await cluster.pass(500);
     damage(id);
     await compare();
     await expectHealed(POSTED, [id]);
