@@ -252,7 +252,9 @@ export class GroupBackup implements FeaturePart, LogCopy {
   findProblems(): readonly Finding[] {
     if (this.#isHeld()) return [];
     const { ageMs } = this.state;
-    const isOld = ageMs > HIGH_BACKUP_AGE_MS;
+    // The age begins at the start of the node, although the group may have no backup at all.
+    const awaitsFirst = this.#uploader !== undefined && this.#completeAtMs === this.#startedAtMs;
+    const isOld = awaitsFirst || ageMs > HIGH_BACKUP_AGE_MS;
     const messages = {
       'backup-behind': this.#error
         ? describeFailure(this.#error)
