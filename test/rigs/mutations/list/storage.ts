@@ -87,7 +87,7 @@ export const STORAGE: readonly Mutation[] = [
     test: 'packages/decoraft/test/toolkit/rows/row-store.slow.test.ts',
     file: 'packages/decoraft/src/toolkit/rows/row-source.ts',
     find: 'if (this.isInView) this.writeBack();',
-    replace: '',
+    replace: 'if (this.isInView) this.dirtyIn?.clean(this, this.fullKey, new Uint8Array(0));',
   },
   {
     name: 'rows: a received file is not flushed',

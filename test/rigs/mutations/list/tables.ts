@@ -6,8 +6,9 @@ export const TABLES: readonly Mutation[] = [
   {
     name: 'tables: a command that runs again keeps the rows of its first attempt',
     file: 'packages/decoraft/src/toolkit/state-machine/transaction/command.ts',
-    find: '    this.rows = new RowChanges();\n',
-    replace: '',
+    find: 'this.tables = command.group.tables.open(machine, command.rows);',
+    replace:
+      'this.tables = command[machine.name + machine.key] ??= command.group.tables.open(machine, command.rows); command.rows = this.tables?.changes ?? command.rows;',
     test: 'test/toolkit/state-machine/tables/tables.test.ts',
   },
   {
@@ -63,7 +64,7 @@ export const TABLES: readonly Mutation[] = [
     name: 'tables: a snapshot has a later directory',
     file: `${STORE}/directory.ts`,
     find: 'item.prepareChange();',
-    replace: '',
+    replace: 'item.directory = after; item.prepareChange();',
     test: 'test/toolkit/state-machine/tables/tables.test.ts',
   },
   {
@@ -252,7 +253,7 @@ export const TABLES: readonly Mutation[] = [
     name: 'cache: a view sees a later value of a dirty row',
     file: 'packages/decoraft/src/toolkit/rows/row-cache.ts',
     find: 'if (this.dirtyIn !== top) this.writeBack();',
-    replace: '',
+    replace: 'if (this.dirtyIn) top = this.dirtyIn;',
     test: 'packages/decoraft/test/toolkit/rows/row-cache.test.ts',
   },
   {
