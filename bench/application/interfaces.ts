@@ -29,7 +29,7 @@ const CALLS = [
   'sell 10 products: write 21 rows',
 ];
 
-const manyRows = Number(process.argv[2] ?? 200_000);
+const manyRows = Number(process.argv[2] ?? 100_000);
 const secret = crypto.randomUUID();
 console.log(`Node ${process.version}, ${installPostgres()}`);
 const release = new Release();
@@ -46,8 +46,9 @@ const addresses = await release.startNodes(rig, 1, { secret });
 const { openSqlMarket } = await import('./sql-market.mjs');
 const postgres = await openSqlMarket(url);
 
-await compareCalls();
+// First, because the calls leave different amounts of data in the two systems.
 await compareCommands();
+await compareCalls();
 await postgres.close();
 
 async function compareCalls(): Promise<void> {
