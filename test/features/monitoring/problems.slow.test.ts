@@ -73,6 +73,8 @@ it.for(VARIANTS)('$code is also there if $cause', (row, context) => expectEveryw
 it('a cluster with jobs and a backup is healthy, also after a minute without commands', async () => {
   const { cluster } = await startWithJobs();
   const inspector = new Inspector(cluster);
+  // The first snapshot must reach the backup.
+  await cluster.pass(5_000, 500);
   await expectHealthy(inspector);
   await cluster.pass(62_000, 500);
   await expectHealthy(inspector);
