@@ -55,20 +55,20 @@ import { createDirectory } from './promtool.js';
 
 interface Impaired {
   readonly inspector: Inspector;
-  /** Where the first record with the code says that the problem is. */
+  /** The group and the node that the first record with the code names. */
   readonly place: { readonly group?: string; readonly node?: string };
   /** Leaves the cluster healthy. */
   readonly cure?: (() => Promise<unknown>) | undefined;
 }
 
 export interface Impairment {
-  /** That of `decoraft status`. */
+  /** The exit code of `decoraft status`. */
   readonly exitCode: 0 | 1;
   /** All other codes that the same impairment causes. */
   readonly also?: readonly ProblemCode[];
   /** The reason why the metric and the console cannot have the code. */
   readonly onlyInStatus?: string;
-  /** Matches a metric with the figure behind the problem, for the graphs and rules of users. */
+  /** Matches the metric that measures the problem, for the graphs and rules of users. */
   readonly figure?: RegExp;
   readonly induce: (context: TestContext) => Promise<Impaired>;
 }

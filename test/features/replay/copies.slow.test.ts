@@ -1,4 +1,4 @@
-/** A restore or an import harms nobody: a copy does not act, erasures reach the right clusters, and Git sees no data. */
+/** A restored copy does not act, erasures reach the right clusters, and Git sees no restored or imported data. */
 import { CronJobs, Elections, Locks, Queues, Semaphores } from '@decoraft/collections';
 import { Cron, LeaderElection, Lock, Queue, Semaphore } from '@decoraft/collections/client';
 import { connect, NamedSubscription } from 'decoraft/client';
