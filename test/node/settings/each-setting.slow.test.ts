@@ -192,7 +192,7 @@ async function check(
 ): Promise<void> {
   if (outcome === 'deliberate') {
     const page = readFileSync(join(REPOSITORY, 'docs/reference/deployment.md'), 'utf8');
-    expect(/^### What a node cannot notice$[^#]*/m.exec(page)?.[0]).toContain(`\`${name}\``);
+    expect(/^### Mistakes that a node cannot detect$[^#]*/m.exec(page)?.[0]).toContain(`\`${name}\``);
   } else if (outcome === 'refuses') {
     const starting = startWith(options, variables).then((node) => node.close());
     // An error may name the property of an option apart, as in `backup: to must be`, or name the missing machine.
