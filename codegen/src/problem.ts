@@ -51,6 +51,7 @@ export const PROBLEM_CODES = [
   'index-option',
   'index-key-list',
   'ref-misplaced',
+  'ref-to-root',
   'parameter-destructured',
   'stream-parameter',
   'input-mismatch',

@@ -47,3 +47,48 @@ test('code that replicas run at different moments cannot use ref()', { tags: 'sl
     'index-option Filler.byLength',
   ]);
 });
+
+const REGISTRY = `
+import { qry, StateMachine } from 'decoraft';
+export class Registry extends StateMachine {
+  static readonly entities = 'registries';
+  static readonly partitioned = 'root';
+  @qry size(): number { return 0; }
+}`;
+
+/** A compiled package whose function calls `ref`. */
+const PACKAGE = {
+  'node_modules/owners/package.json': '{ "name": "owners", "type": "module", "exports": "./index.js" }',
+  'node_modules/owners/index.d.ts': 'export declare function isOwner(id: string): boolean;',
+  'node_modules/owners/index.js': `
+    import { ref } from 'decoraft';
+    const Owner = class { static entities = 'owners'; static partitioned = 'root'; };
+    export const isOwner = (id) => ref.exists(Owner, id);`,
+};
+
+function generateShop(partitioned: string) {
+  const shop = `
+    import { qry, ref, StateMachine } from 'decoraft';
+    import { isOwner } from 'owners';
+    import { Registry } from './registry.machine.js';
+    export class Shop extends StateMachine {
+      static readonly entities = 'shops';
+      static readonly partitioned = ${partitioned};
+      @qry count(): number { return ref(Registry, 'all').size(); }
+      @qry hasOwner(): boolean { return isOwner(this.key); }
+      @qry getKey(): string { return this.key; }
+    }`;
+  return run(new Workspace({ ...PACKAGE, 'registry.machine.ts': REGISTRY, 'shop.machine.ts': shop }));
+}
+
+test('a partitioned class cannot reach the root, also not through a package', { tags: 'slow' }, () => {
+  const problems = generateShop('true').problems.map(({ code, subject }) => `${code} ${subject}`);
+  expect(problems).toEqual(['ref-to-root Shop.count', 'ref-to-root Shop.hasOwner']);
+});
+
+test('the calls of a package are links, which prevent a split without partitions', { tags: 'slow' }, () => {
+  const { builds, problems } = generateShop('false');
+  expect(problems).toEqual([]);
+  const { declarations } = builds.find(({ name }) => name === 'Shop')!.code;
+  expect(declarations?.links).toContainEqual({ isLogged: false, receiver: 'Owner', method: '*' });
+});

@@ -8,9 +8,15 @@ const TEXTS: Readonly<Record<Misuse['code'], Pick<Finding, 'message' | 'remedy'>
     remedy:
       'Call other entities from a @cmd, a @qry or the access rule. In a workflow, use this.call or this.query.',
   },
+  'ref-to-root': {
+    message:
+      'reaches a class that stays in the root, but a split moves the partitions of this class elsewhere',
+    remedy:
+      "Send a copy of that data to the partition in a message, or declare `partitioned = 'root'` here too. For the members of a team, import from '@decoraft/better-auth/teams'.",
+  },
   'partitioned-literal': {
     message: 'has a value that the generator cannot read',
-    remedy: 'Write `static readonly partitioned = true`, or remove it.',
+    remedy: "Write `static readonly partitioned = true` or `'root'`, or remove it.",
   },
   'index-option': {
     message: 'has options that the generator cannot read',

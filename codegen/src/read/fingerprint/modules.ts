@@ -15,6 +15,7 @@ import {
 import { digest } from '../../digest.js';
 import { listManifests, readImportStamps, readStamps } from '../../modules/cache.js';
 import { findNearest, isSamePackage } from '../../project.js';
+import { listModuleReceivers, type ModuleReceiver } from './receivers.js';
 import { spell } from './syntax.js';
 
 export interface OpaqueModule {
@@ -28,6 +29,7 @@ export interface OpaqueModule {
   readonly libraries: readonly string[];
   /** Whether it is a library of schemas, such as Zod. These implement Standard Schema. */
   readonly hasSchemas: boolean;
+  readonly receivers: readonly ModuleReceiver[];
   readonly fault: string | undefined;
 }
 
@@ -125,7 +127,7 @@ export class OpaqueModules {
       return { module, specifier, importer, stamp };
     } catch (thrown) {
       const files = listFaultyFiles(thrown as Error, directory);
-      const empty = { hash: '', sources: {}, packages: [], libraries: [], hasSchemas: false };
+      const empty = { hash: '', sources: {}, packages: [], libraries: [], hasSchemas: false, receivers: [] };
       return { module: { ...empty, files, fault: getErrorMessage(thrown) }, specifier, importer, stamp: '' };
     }
   }
@@ -165,6 +167,7 @@ function describeFiles(
     sources: Object.fromEntries(names.map((name) => [name, readSource(name, importer)])),
     libraries: [...new Set(libraries)],
     hasSchemas: texts.some((text, at) => libraries[at] === libraries[0] && text.includes('~standard')),
+    receivers: paths.flatMap((path, at) => listModuleReceivers(path, texts[at]!)),
     fault: undefined,
   };
 }

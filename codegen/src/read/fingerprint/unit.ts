@@ -9,6 +9,7 @@ import type { Binding, Bindings, Route } from './bindings.js';
 import { countEarlierEffects } from './loading.js';
 import { getName, isStatic, type Members } from './members.js';
 import type { OpaqueModule, OpaqueModules } from './modules.js';
+import { readPartitioned } from './receivers.js';
 import { readServiceMethods, readServiceNames } from './service-uses.js';
 import { findRoot, findTopLevel, getLabel, getPropertyName, isIgnored, unwrap } from './syntax.js';
 
@@ -39,6 +40,8 @@ export class Unit implements Route {
   readonly defers: string[] = [];
   /** See `CodeModel.links`. */
   readonly links: Omit<Link, 'isLogged'>[] = [];
+  /** Whether one of the links leads to a class with `partitioned = 'root'`. */
+  reachesRoot = false;
   /** See `CodeModel.receiverNames`. */
   readonly receiverNames: string[] = [];
   readonly misnamedCalls: MisnamedCall[] = [];
@@ -316,6 +319,8 @@ export class Unit implements Route {
     const method = verb === 'ref.exists' ? LIST_KEYS.name : name;
     if (sending) this.defers.push(`${symbol?.name ?? ''}.${name}`);
     else this.links.push({ receiver: symbol?.name ?? UNKNOWN_LINK, method });
+    const partitioned = receiver && checker.getTypeAtLocation(receiver).getProperty('partitioned');
+    if (!sending && readPartitioned(partitioned?.valueDeclaration) === 'root') this.reachesRoot = true;
     const registeredName = this.#writeReceiver(call);
     if (!sending && registeredName !== undefined) this.receiverNames.push(registeredName);
     this.#tokens.push(`${verb} ${name} ${address.length}`);

@@ -30,7 +30,7 @@ export const PARTITIONS: readonly Mutation[] = [
     name: 'partitions: rows move by the hash of their whole key',
     test: RULES,
     file: `${SOURCE}/features/split/table-mover.ts`,
-    find: 'this.#split.isPartitioned(id) ? ALL_SLOTS : child',
+    find: 'this.#split.getRouting(id).isPartitioned ? ALL_SLOTS : child',
     replace: 'child',
   },
   {

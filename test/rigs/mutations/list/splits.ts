@@ -26,8 +26,8 @@ export const SPLITS: readonly Mutation[] = [
     point: 'C39',
     focus: 'splits',
     file: `${SPLIT}/split-group.ts`,
-    find: '    if (hasSlot(this.state, slot)) return;\n    const child',
-    replace: '    if (hasSlot(this.state, slot) || this.state.purge) return;\n    const child',
+    find: '    if (this.#holdsSlot(slot)) return;\n    const child',
+    replace: '    if (this.#holdsSlot(slot) || this.state.purge) return;\n    const child',
   },
   {
     name: 'the child serves before the hand-over',

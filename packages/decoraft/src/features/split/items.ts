@@ -88,15 +88,22 @@ export interface Freeze {
   readonly endMs: number;
 }
 
-/** See `StateMachine.send`. Passes from neighbour to neighbour until it reaches the group of its receiver. */
-export interface MessageItem {
+/** The declarations of a class that decide which group holds each of its keys. */
+export interface Routing {
+  readonly isPartitioned?: boolean;
+  readonly staysInRoot?: boolean;
+}
+
+/**
+ * See `StateMachine.send`. Passes from neighbour to neighbour until it reaches the group of its receiver. It has the
+ * routing of the receiver's class, which a part on the way may not have activated yet.
+ */
+export interface MessageItem extends Routing {
   readonly kind: 'message';
   /** See `writeMessage`. */
   readonly bytes: Uint8Array;
   /** The release of the machine in which the call is valid; -1 if it is not. */
   readonly release: number;
-  /** Set if the class of the receiver has partitions. A part on the way may not have activated that class yet. */
-  readonly isPartitioned?: boolean;
 }
 
 /** To any neighbour: see `backlogs.ts`. A later one for the same user replaces it. */

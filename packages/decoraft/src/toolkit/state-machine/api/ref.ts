@@ -70,7 +70,8 @@ export interface Ref extends CreateRef {
  * One call may read 1,000 other entities, change 100, and nest 8 levels deep.
  *
  * A class with `static readonly partitioned = true` only reaches its own partition: the keys that equal its own up
- * to the first slash. A split keeps those together. If any other class uses `ref`, its group cannot be split.
+ * to the first slash. A split keeps those together. The classes with `partitioned = 'root'` only reach each other, and
+ * no split moves them. If any other class uses `ref`, its group cannot be split.
  *
  * @param type The class of the receiver. It only provides its name, and the names and types of its methods.
  * @param address The key. For a class that states no name, its registered name comes first: `ref(Task, 'tasks', key)`.
