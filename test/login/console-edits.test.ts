@@ -6,7 +6,7 @@ import { startNode } from 'decoraft/server';
 import { afterAll, expect, it } from 'vitest';
 import { createAppClient } from '../../packages/better-auth/src/generated/client.js';
 import { freePeers } from '../support/node-process.js';
-import { createAuth, signUp } from './support.js';
+import { createAuth, getCredentials, signUp } from './support.js';
 
 const node = await startNode({
   id: 'a',
@@ -41,4 +41,14 @@ it('a date stays a date, and a secret cannot be edited', async () => {
   await edit(key, 'createdAt', '"2026-01-31"');
   expect((await authRecords.get(key).read())['createdAt']).toEqual(new Date('2026-01-31'));
   await expect(edit(key, 'token', '"guessed"')).rejects.toThrow('a secret cannot be edited');
+});
+
+it('refuses an address that another user has, or that Better Auth would not find', async () => {
+  await signUp(auth, 'cy');
+  const key = `user/${(await signUp(auth, 'dan')).id}`;
+  await expect(edit(key, 'email', '"cy@example.org"')).rejects.toThrow('another user has the same email');
+  await expect(edit(key, 'email', '"Cy@example.org"')).rejects.toThrow('in lower case');
+  await expect(edit(key, 'id', '"other"')).rejects.toThrow('the id of a user cannot change');
+  await edit(key, 'email', '"daniel@example.org"');
+  for (const name of ['cy', 'daniel']) await auth.api.signInEmail({ body: getCredentials(name) });
 });

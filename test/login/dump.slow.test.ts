@@ -1,15 +1,11 @@
-import { authMachines } from '@decoraft/better-auth/server';
 import { expect, it } from 'vitest';
 import { decoraft, startCluster, useWorkspace, workspace } from '../features/dump/support.js';
-import { createAuth, getCredentials, signUp } from './support.js';
+import { createAuth, createAuthMachines, getCredentials, signUp } from './support.js';
 
 useWorkspace();
 
 async function start() {
-  const { authLogouts, authRecords, authStore } = authMachines;
-  const { client } = await startCluster(() => ({
-    machines: { authLogouts: authLogouts(), authRecords: authRecords(), authStore: authStore() },
-  }));
+  const { client } = await startCluster(() => ({ machines: createAuthMachines() }));
   return createAuth(client);
 }
 

@@ -5,7 +5,7 @@ import { Secret } from 'decoraft';
 import { entities } from 'decoraft/server';
 import { testMachine } from 'decoraft/testing';
 import { expect, it } from 'vitest';
-import { Handbook, MemberDirectory } from './generated/operations.js';
+import { Board, Handbook, MemberDirectory } from './generated/operations.js';
 
 const HOUR_MS = 3_600_000;
 const model = {
@@ -40,6 +40,36 @@ it('admits members by their roles', () => {
   expect(() => handbooks.get('acme').write('')).toThrow('PermissionDenied');
   auth.removeMember('bob', 'acme');
   expect(() => handbooks.get('acme').read()).toThrow('PermissionDenied');
+});
+
+it('a class with partitions reads the copies of members, without a step of the clock', () => {
+  const boards = testMachine(entities(Board), { receivers: authMachines });
+  const auth = testAuth(boards);
+  auth.addMember('ada', 'acme', 'editor, owner');
+  auth.addMember('bob', 'acme');
+  auth.addMember('x/eve', 'acme');
+  auth.setRecord('user', 'ada', { name: 'Ada' });
+  auth.removeMember('x/eve', 'acme');
+  boards.$principal = { id: 'bob', roles: [] };
+  expect(boards.get('acme').members()).toEqual([
+    'Ada <ada@example.org> editor,owner',
+    'bob <bob@example.org> member',
+  ]);
+  expect(() => boards.get('acme').clear()).toThrow('PermissionDenied');
+  expect(() => boards.get('other').post()).toThrow('PermissionDenied');
+});
+
+it('IDs with a slash cannot pass for those of another member', () => {
+  const boards = testMachine(entities(Board), { receivers: authMachines });
+  testAuth(boards).addMember('x/eve', 'acme');
+  testAuth(boards).addMember('mal', 'acme/y');
+  for (const [id, team] of [
+    ['eve', 'acme/x'],
+    ['y/mal', 'acme'],
+  ] as const) {
+    boards.$principal = { id, roles: [] };
+    expect(() => boards.get(team).post()).toThrow('PermissionDenied');
+  }
 });
 
 it('lists members in the order of joining', () => {

@@ -1,4 +1,4 @@
-import { decoraftAdapter } from '@decoraft/better-auth/server';
+import { authMachines, decoraftAdapter } from '@decoraft/better-auth/server';
 import { betterAuth, type BetterAuthPlugin } from 'better-auth';
 import { admin, organization } from 'better-auth/plugins';
 import type { Cluster } from 'decoraft/client';
@@ -43,6 +43,9 @@ export function createAuth(
     telemetry: { enabled: false },
   });
 }
+
+export const createAuthMachines = () =>
+  Object.fromEntries(Object.entries(authMachines).map(([name, create]) => [name, create()]));
 
 export type Auth = ReturnType<typeof createAuth>;
 

@@ -3,17 +3,22 @@
  *
  * `@decoraft/better-auth`: reads the records of Better Auth in access rules, queries and commands. A live query runs
  * again when a record changes that it has read. These functions check no access, and return no secret field.
+ * The records stay in the root of a split group, so a class with partitions uses `@decoraft/better-auth/teams` instead.
  *
  * @module
  */
 import { type PageRequest, ref } from 'decoraft';
-import type { AuthRecord } from './store/auth-record.machine.js';
+import type { AuthRecord as Stored } from './store/auth-record.machine.js';
 
-/** `ref` needs only the name of a class. Importing the class would copy the store into each release of the user. */
+/**
+ * Stands for the class, of which `ref` and the generator need only these names. Importing the class would copy the
+ * store into each release of the user.
+ */
 // oxlint-disable-next-line typescript/no-extraneous-class
-const Records = class {
+const AuthRecord = class {
   static readonly entities = 'authRecords';
-} as unknown as typeof AuthRecord;
+  static readonly partitioned = 'root';
+} as unknown as typeof Stored;
 
 export interface User {
   id: string;
@@ -100,7 +105,7 @@ export function getOrganization(id: string): Organization | undefined {
 // oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- Only the caller has the types of its plug-ins.
 export function getRecord<Item>(model: string, id: string): Item | undefined {
   const key = `${model}/${id}`;
-  return ref.exists(Records, key) ? (read(key) as Item) : undefined;
+  return ref.exists(AuthRecord, key) ? (read(key) as Item) : undefined;
 }
 
 /**
@@ -118,7 +123,7 @@ export function listRecords<Item>(
   page: PageRequest,
 ): RecordPage<Item> {
   const intersect = Object.entries(where).map(([field, value]) => [model, field, value] as const);
-  const { items, next } = ref.asSystem(Records).byValue({ ...page, prefix: [model], intersect });
+  const { items, next } = ref.asSystem(AuthRecord).byValue({ ...page, prefix: [model], intersect });
   return { items: items.map(({ entity }) => read(entity) as Item), next };
 }
 
@@ -132,6 +137,6 @@ function findMembers(where: Readonly<Record<string, string>>, page: PageRequest)
 }
 
 function read(key: string): unknown {
-  const fields = ref.asSystem(Records, key).readWithoutSecrets();
+  const fields = ref.asSystem(AuthRecord, key).readWithoutSecrets();
   return { ...fields, id: String(fields['id']) };
 }

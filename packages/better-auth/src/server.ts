@@ -2,14 +2,16 @@
  * `@decoraft/better-auth/server`: for the nodes and the web server.
  *
  * - `store/` has the machines: an entity for each record, a machine that searches and changes them, and the logouts.
+ *   It also copies each member into the partition of her organisation: start at `auth-change.machine.ts`.
  * - `adapter/` translates the calls of Better Auth for these machines.
  * - `queues.ts` shares the time of the web server among the callers of the login, and `hashing-pace.ts` limits
  *   the part that passwords take.
- * - `tokens.ts` connects the sessions of Better Auth with the tokens of the cluster.
+ * - `tokens.ts` connects the sessions of Better Auth with the tokens of the cluster, and `logouts.ts` revokes those.
  *
  * @module
  */
 export { decoraftAdapter } from './adapter/adapter.js';
 export { machines as authMachines } from './generated/server.js';
+export { Logouts } from './logouts.js';
 export { queueByAddress, queueByUser } from './queues.js';
-export { createLoginToken, type LoginTokenOptions, Logouts } from './tokens.js';
+export { createLoginToken, type LoginTokenOptions } from './tokens.js';

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import type { AuthChange } from './store/auth-change.machine.js';
 import type { AuthStore } from './store/auth-store.machine.js';
 import type { Change, Fields } from './store/records.js';
 
@@ -10,7 +11,13 @@ import type { Change, Fields } from './store/records.js';
 interface TestedMachine {
   $principal: unknown;
   readonly $time: number;
-  readonly $receivers: { readonly authStore: Pick<AuthStore, 'write'> };
+  readonly $receivers: {
+    readonly authStore: Pick<AuthStore, 'write'>;
+    readonly authChanges: {
+      byRevocation(range: { limit: number }): { readonly items: readonly { readonly entity: string }[] };
+      get(key: string): Pick<AuthChange, 'sendCopy'>;
+    };
+  };
 }
 
 export interface TestAuth {
@@ -43,7 +50,12 @@ export function testAuth(machine: TestedMachine): TestAuth {
     machine.$principal = { id: 'test', roles: ['decoraft:backend'] };
     try {
       const model = { name, unique: [], references: [] };
-      return machine.$receivers.authStore.write([{ model, id, change }]).length > 0;
+      const { authChanges, authStore } = machine.$receivers;
+      const hasApplied = authStore.write([{ model, id, change }]).length > 0;
+      // `$advance` would also fire the timers of the tested machine.
+      for (const { entity } of authChanges.byRevocation({ limit: 1_000 }).items)
+        authChanges.get(entity).sendCopy(1);
+      return hasApplied;
     } finally {
       machine.$principal = $principal;
     }

@@ -1,7 +1,7 @@
 /** Runs the command line in a workspace, against nodes in this process. */
 import type { StateMachine } from 'decoraft';
 import { connect } from 'decoraft/client';
-import { createSecret, startNode } from 'decoraft/server';
+import { createSecret, type NodeOptions, startNode } from 'decoraft/server';
 import { afterEach, beforeEach, onTestFinished, vi } from 'vitest';
 import { Workspace } from '../../../packages/cli/test/command.js';
 import { freePeers } from '../../support/node-process.js';
@@ -22,7 +22,7 @@ export function useWorkspace(): void {
 
 /** Starts a cluster, to which the following commands go. */
 export async function startCluster(
-  create: () => { machines: Record<string, StateMachine> },
+  create: () => Partial<NodeOptions> & { machines: Record<string, StateMachine> },
   dataDir = ':memory:',
 ) {
   vi.stubGlobal('createCode', create);

@@ -4,29 +4,43 @@ import * as external0 from 'decoraft';
 import * as external1 from 'decoraft/generated/server';
 import { Application } from 'decoraft/generated/server';
 import { read as release3_bda7d92de30b } from '../releases/0003-bda7d92de30b.release.js';
+import { read as release4_6028dcacd868 } from '../releases/0004-6028dcacd868.release.js';
+import { read as part_7a7ea300cc78 } from '../releases/parts/auth-change-class.7a7ea300cc78.release.js';
+import { read as part_55ae4cb2afcb } from '../releases/parts/auth-change-machine-ts.55ae4cb2afcb.release.js';
 import { read as part_3593755420d4 } from '../releases/parts/auth-logouts-class.3593755420d4.release.js';
 import { read as part_dab392f3cfa3 } from '../releases/parts/auth-logouts-machine-ts.dab392f3cfa3.release.js';
+import { read as part_f24762df6f9f } from '../releases/parts/auth-member-class.f24762df6f9f.release.js';
+import { read as part_ea5418daa70b } from '../releases/parts/auth-member-machine-ts.ea5418daa70b.release.js';
 import { read as part_2544ce6593e6 } from '../releases/parts/auth-record-class.2544ce6593e6.release.js';
+import { read as part_30a9277e6610 } from '../releases/parts/auth-record-class.30a9277e6610.release.js';
+import { read as part_408315c58c1f } from '../releases/parts/auth-record-machine-ts.408315c58c1f.release.js';
 import { read as part_e455f4417806 } from '../releases/parts/auth-record-machine-ts.e455f4417806.release.js';
+import { read as part_1b42bcc9b2df } from '../releases/parts/auth-store-class.1b42bcc9b2df.release.js';
 import { read as part_58ed18ccb606 } from '../releases/parts/auth-store-class.58ed18ccb606.release.js';
 import { read as part_32dc22710b76 } from '../releases/parts/auth-store-machine-ts.32dc22710b76.release.js';
+import { read as part_fff6248350bc } from '../releases/parts/auth-store-machine-ts.fff6248350bc.release.js';
+import { read as part_2bb56a214eac } from '../releases/parts/constraints-ts.2bb56a214eac.release.js';
 import { read as part_9e3cda02359f } from '../releases/parts/constraints-ts.9e3cda02359f.release.js';
+import { read as part_1145f93a5be0 } from '../releases/parts/keys-ts.1145f93a5be0.release.js';
 import { read as part_37a3b0da524f } from '../releases/parts/keys-ts.37a3b0da524f.release.js';
+import { read as part_10eef68cd86d } from '../releases/parts/limits-ts.10eef68cd86d.release.js';
 import { read as part_ce6011d15682 } from '../releases/parts/limits-ts.ce6011d15682.release.js';
 import { read as part_af81d1f45ff0 } from '../releases/parts/plan-ts.af81d1f45ff0.release.js';
+import { read as part_1ab141522aad } from '../releases/parts/records-ts.1ab141522aad.release.js';
 import { read as part_a97a1f6441e7 } from '../releases/parts/records-ts.a97a1f6441e7.release.js';
 import { read as part_1482ee073186 } from '../releases/parts/search-ts.1482ee073186.release.js';
 
 export const application: Application = new Application({
   name: '@decoraft/better-auth',
-  id: 'bda7d92de30b',
-  number: 3,
+  id: '6028dcacd868',
+  number: 4,
   externals: {
     'decoraft': external0,
     'decoraft/generated/server': external1,
   },
   manifests: [
     release3_bda7d92de30b,
+    release4_6028dcacd868,
   ],
   parts: {
     '3593755420d4': part_3593755420d4,
@@ -41,5 +55,17 @@ export const application: Application = new Application({
     'af81d1f45ff0': part_af81d1f45ff0,
     '1482ee073186': part_1482ee073186,
     '32dc22710b76': part_32dc22710b76,
+    '7a7ea300cc78': part_7a7ea300cc78,
+    'f24762df6f9f': part_f24762df6f9f,
+    '30a9277e6610': part_30a9277e6610,
+    '1b42bcc9b2df': part_1b42bcc9b2df,
+    'ea5418daa70b': part_ea5418daa70b,
+    '10eef68cd86d': part_10eef68cd86d,
+    '1ab141522aad': part_1ab141522aad,
+    '1145f93a5be0': part_1145f93a5be0,
+    '2bb56a214eac': part_2bb56a214eac,
+    '408315c58c1f': part_408315c58c1f,
+    '55ae4cb2afcb': part_55ae4cb2afcb,
+    'fff6248350bc': part_fff6248350bc,
   },
 });

@@ -2,13 +2,17 @@
 /* eslint-disable */ /* eslint no-warning-comments: [1, { terms: [eslint] }] */
 import type { CallOptions, Cluster } from 'decoraft/client';
 import { combineClients, type CombinedClients, type EntitiesClient } from 'decoraft/generated/client';
+import { AuthChangeClient } from '../store/generated/auth-change.client.js';
 import { AuthLogoutsClient } from '../store/generated/auth-logouts.client.js';
+import { AuthMemberClient } from '../store/generated/auth-member.client.js';
 import { AuthRecordClient } from '../store/generated/auth-record.client.js';
 import { AuthStoreClient } from '../store/generated/auth-store.client.js';
 
 /** The clients of the application, by the names that its classes state. */
 export interface AppClient extends CombinedClients {
+  readonly authChanges: EntitiesClient<typeof AuthChangeClient>;
   readonly authLogouts: AuthLogoutsClient;
+  readonly authMembers: EntitiesClient<typeof AuthMemberClient>;
   readonly authRecords: EntitiesClient<typeof AuthRecordClient>;
   readonly authStore: AuthStoreClient;
 }
@@ -16,7 +20,9 @@ export interface AppClient extends CombinedClients {
 /** Returns the clients for a connection. Sends nothing. `defaults` applies to all of their calls. */
 export function createAppClient(cluster: Cluster, defaults: CallOptions = {}): AppClient {
   return combineClients<AppClient>(defaults, {
+    authChanges: (options) => AuthChangeClient.entities(cluster, 'authChanges', options),
     authLogouts: (options) => new AuthLogoutsClient(cluster, 'authLogouts', options),
+    authMembers: (options) => AuthMemberClient.entities(cluster, 'authMembers', options),
     authRecords: (options) => AuthRecordClient.entities(cluster, 'authRecords', options),
     authStore: (options) => new AuthStoreClient(cluster, 'authStore', options),
   });

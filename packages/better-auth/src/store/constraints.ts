@@ -1,12 +1,19 @@
 /** Checks unique values and foreign keys against the index of all values, which also covers older records. */
 import { ref } from 'decoraft';
-import { AuthRecord, type ParentLink } from './auth-record.machine.js';
+import { AuthRecord, type ParentLink, type RecordState } from './auth-record.machine.js';
 import { listValueKeys, toRecordKey, type ValueKey } from './keys.js';
 import { MAX_RECORD_LENGTH } from './limits.js';
-import { type Fields, type Model, toPlain } from './records.js';
+import { type Fields, getId, type Model, toPlain } from './records.js';
 
 /** The adapter recognises a duplicate by this text. */
 export const DUPLICATE = 'unique constraint';
+
+/** The unique fields of Better Auth and its own plug-ins, for the records that do not list theirs. */
+const STANDARD_UNIQUE = new Map([
+  ['user', [['email'], ['username'], ['phoneNumber']]],
+  ['organization', [['slug']]],
+  ['member', [['organizationId', 'userId']]],
+]);
 
 export function checkLength({ name }: Model, fields: Fields): void {
   const length = Object.values(fields).reduce((sum: number, value) => sum + String(toPlain(value)).length, 0);
@@ -17,12 +24,33 @@ export function checkLength({ name }: Model, fields: Fields): void {
 }
 
 /** Throws if a change from `before` to `after` takes the values of another record. */
-export function checkUnique({ name, unique }: Model, before: Fields, after: Fields): void {
+export function checkUnique(
+  { name, unique }: Pick<Model, 'name' | 'unique'>,
+  before: Fields,
+  after: Fields,
+): void {
+  const ownKey = toRecordKey(name, getId(after));
   for (const fields of unique) {
     if (fields.every((field) => toPlain(after[field]) === toPlain(before[field]))) continue;
     const values = Object.fromEntries(fields.map((field) => [field, after[field] ?? null]));
-    if (findKey(name, values) !== undefined) throw createDuplicateError(name, fields);
+    if (findKey(name, values, ownKey) !== undefined) throw createDuplicateError(name, fields);
   }
+}
+
+/** Throws if an operator has changed a record in a way that Better Auth could not have. */
+export function checkIntervention(before: RecordState, after: RecordState): void {
+  const { fields, model } = after;
+  const fixed = before.model === '' ? [] : ['id', ...before.links.map(({ field }) => field)];
+  const changed = fixed.find((field) => toPlain(fields[field]) !== toPlain(before.fields[field]));
+  if (before.model !== '' && (changed !== undefined || model !== before.model))
+    throw new Error(
+      `the ${changed ?? 'model'} of a ${before.model} cannot change; delete the record with Better Auth, and create another`,
+    );
+  const { email } = fields;
+  if (model === 'user' && email !== before.fields['email'] && email !== String(email).trim().toLowerCase())
+    throw new Error('Better Auth only finds an address in lower case and without spaces; write it that way');
+  const unique = [...before.unique, ...(STANDARD_UNIQUE.get(model) ?? [])];
+  checkUnique({ name: model, unique }, before.fields, fields);
 }
 
 /** Finds the records that `after` refers to. Throws if a changed field refers to none. */
@@ -49,7 +77,7 @@ export function createDuplicateError(model: string, fields: readonly string[]): 
 }
 
 /** Returns the key of a record with these values. `null` equals no value, because the index leaves it out. */
-function findKey(model: string, values: Fields): string | undefined {
+export function findKey(model: string, values: Fields, exceptKey?: string): string | undefined {
   const { byValue } = ref.asSystem(AuthRecord);
   let combinations: ValueKey[][] = [[]];
   for (const [field, value] of Object.entries(values)) {
@@ -57,7 +85,8 @@ function findKey(model: string, values: Fields): string | undefined {
     combinations = combinations.flatMap((earlier) => keys.map((key) => [...earlier, key]));
   }
   for (const intersect of combinations) {
-    const range = { prefix: [model] as const, intersect, limit: 1 };
+    const where = ({ entity }: { entity: string }): boolean => entity !== exceptKey;
+    const range = { prefix: [model] as const, intersect, where, limit: 1 };
     let page = byValue(range);
     while (page.items.length === 0 && page.next) page = byValue({ ...range, after: page.next });
     if (page.items[0]) return page.items[0].entity;

@@ -62,6 +62,12 @@ export function getId(fields: Fields): string {
   return String(toPlain(fields['id']));
 }
 
+/** Returns the roles of a member, which Better Auth stores as a list with commas. */
+export function listRoles(member: Fields): string[] {
+  const roles = String(toPlain(member['role']) ?? '').split(',');
+  return roles.map((role) => role.trim());
+}
+
 /** Returns the fields of a record after a change, or the last fields of a deleted record. */
 export function applyChange(fields: Fields, change: Change): Fields {
   if (change.kind === 'delete') return fields;

@@ -23,7 +23,7 @@ export const AuthLogouts: typeof Source = defineOperations(Source, TABLE, {
   isBuiltIn: true,
   sources: {
     '../auth-logouts.machine.ts': 'b8e15be1',
-    '../limits.ts': '159becc8',
+    '../limits.ts': '2013c751',
   },
 });
 export type AuthLogouts = Source;

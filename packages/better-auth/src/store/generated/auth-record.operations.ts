@@ -11,6 +11,7 @@ export const AuthRecord: typeof Source = defineOperations(Source, TABLE, {
       model: 'string',
       fields: 'Fields',
       links: 'ParentLink[]',
+      unique: 'string[][]',
       createdMs: 'number',
       expiry: 'number | undefined',
     },
@@ -21,28 +22,46 @@ export const AuthRecord: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   ...application.getFacts('AuthRecord', {
-    id: '1d300372c03a',
+    id: 'f39cff2adef7',
     fingerprint: {
-      'command remove': 'eb9544f9126c',
-      'command removeIf': '15aaf6d36057',
-      'command save': '1d975a754d8c',
-      'command unlink': '027abb7ee754',
+      'command remove': 'e4afffcd26de',
+      'command removeIf': '7ca5809a3d73',
+      'command renewCopy': 'e8099134bf14',
+      'command save': '61be9cf0f286',
+      'command unlink': 'a8bf58e9c8bd',
       'field createdMs': '731e8a229f21',
       'field expiry': 'd25968d3a0f7',
       'field fields': 'd647d96cba36',
       'field links': '17b5f9153100',
       'field model': 'b133ce779030',
-      hooks: '62d542c0b5d0',
+      'field unique': '17b5f9153100',
+      hooks: 'bb71d312c4d6',
       'index byParent': '5a74b5f96969',
       'index byValue': 'da7356781253',
-      bundle: 'd5843f26f281',
+      bundle: '8b2fe1d41279',
     },
     declarations: {
+      staysInRoot: true,
       links: [
+        {
+          isLogged: true,
+          receiver: 'AuthChange',
+          method: 'begin',
+        },
+        {
+          isLogged: true,
+          receiver: 'AuthRecord',
+          method: '*',
+        },
         {
           isLogged: true,
           receiver: 'AuthRecord',
           method: 'byParent',
+        },
+        {
+          isLogged: true,
+          receiver: 'AuthRecord',
+          method: 'byValue',
         },
       ],
       indexes: {
@@ -53,13 +72,15 @@ export const AuthRecord: typeof Source = defineOperations(Source, TABLE, {
     },
   }),
   receiverNames: [
+    'authChanges',
     'authRecords',
   ],
   isBuiltIn: true,
   sources: {
-    '../auth-record.machine.ts': '563204a8',
-    '../keys.ts': 'e8a81bfc',
-    '../records.ts': '0767fa58',
+    '../auth-record.machine.ts': '3a9a6eaa',
+    '../constraints.ts': 'acd995ee',
+    '../keys.ts': '7cdd80c8',
+    '../records.ts': 'be437fb1',
   },
 });
 export type AuthRecord = Source;

@@ -6,6 +6,7 @@ export type AuthRecordState1 = {
   model: string;
   fields: AuthRecordState1_Fields;
   links: AuthRecordState1_ParentLink[];
+  unique: string[][];
   createdMs: number;
   expiry: number | undefined;
 };

@@ -21,6 +21,7 @@ internal cmd save(model: Model, fields: Fields, links: ParentLink[]): void
 internal cmd remove(): void
 internal cmd removeIf(where: Condition[]): void
 internal cmd unlink(parent: string): void
+internal cmd renewCopy(): void
 type Condition = { field: string; operator: "in" | "not_in" | "lt" | "lte" | "gt" | "gte" | "contains" |
   "starts_with" | "ends_with"; values: Value[]; isAlternative?: boolean; ignoresCase?: boolean }
 type Fields = Record<string, Value>

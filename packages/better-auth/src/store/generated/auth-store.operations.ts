@@ -9,21 +9,39 @@ export const AuthStore: typeof Source = defineOperations(Source, TABLE, {
   state: {
     fields: {
       lastSerial: 'number',
+      isFilling: 'boolean',
+      hasBegunFilling: 'boolean',
     },
   },
   ...application.getFacts('AuthStore', {
-    id: '577c99f0385b',
+    id: '365e2a1503cc',
     fingerprint: {
-      'command commit': '1315b3de9c90',
+      'command beginFilling': '10bc75de83b9',
+      'command commit': '77b9e9c1cabc',
+      'command fill': '6d58a282d8ac',
       'command nextSerial': '3039d8f0d5ac',
       'command removeOlder': '2ad983429242',
-      'command write': '15d21c029fab',
+      'command write': '3669d8daec6a',
+      'field hasBegunFilling': '38c36482472c',
+      'field isFilling': '38c36482472c',
       'field lastSerial': '731e8a229f21',
       hooks: 'd08928d98354',
-      bundle: '700bb74e4497',
+      migration: '34de3321c900',
+      bundle: '9d816613dcef',
     },
     declarations: {
+      staysInRoot: true,
       links: [
+        {
+          isLogged: true,
+          receiver: 'AuthChange',
+          method: '$keys',
+        },
+        {
+          isLogged: true,
+          receiver: 'AuthChange',
+          method: 'begin',
+        },
         {
           isLogged: true,
           receiver: 'AuthRecord',
@@ -49,20 +67,32 @@ export const AuthStore: typeof Source = defineOperations(Source, TABLE, {
           receiver: 'AuthRecord',
           method: 'remove',
         },
+        {
+          isLogged: false,
+          receiver: 'AuthChange',
+          method: 'byRevocation',
+        },
       ],
     },
+    migrations: [
+      {
+        from: 'bda7d92de30b',
+        by: 'self',
+      },
+    ],
   }),
   receiverNames: [
+    'authChanges',
     'authRecords',
   ],
   isBuiltIn: true,
   sources: {
-    '../auth-store.machine.ts': '0a592606',
-    '../constraints.ts': 'd233748f',
-    '../keys.ts': 'e8a81bfc',
-    '../limits.ts': '159becc8',
+    '../auth-store.machine.ts': '6a98f733',
+    '../constraints.ts': 'acd995ee',
+    '../keys.ts': '7cdd80c8',
+    '../limits.ts': '2013c751',
     '../plan.ts': '0a25e5fe',
-    '../records.ts': '0767fa58',
+    '../records.ts': 'be437fb1',
     '../search.ts': 'e78d2528',
   },
 });

@@ -2,3 +2,5 @@
 /* eslint-disable */ /* eslint no-warning-comments: [1, { terms: [eslint] }] */
 
 export type AuthStoreState1 = { lastSerial: number };
+
+export type AuthStoreState2 = { lastSerial: number; isFilling: boolean; hasBegunFilling: boolean };

@@ -3,20 +3,25 @@
 
 /** The operations of `AuthStore` and their types, for its client and for nodes. */
 export const TABLE = `
-machine AuthStore
+machine AuthStore version 2
 qry find(query: Query, cursor: Cursor | undefined): Page
 qry count(model: string, where: Condition[]): number | undefined
 qry isCurrent(reads: Read[]): boolean
+qry areCopied(keys: string[]): boolean
+qry listRevocations(after: string | undefined): Revocations
 cmd write(writes: Write[]): Fields[]
 cmd commit(reads: Read[], writes: Write[]): boolean
 cmd removeOlder(model: string, condition: Condition): void
 cmd nextSerial(): number
+cmd beginFilling(): void
+internal cmd fill(previous: FillStep): void
 type Change = { kind: "create"; set: Fields } | { kind: "update"; where: Condition[]; set: Fields;
   increment: Record<string, number> } | { kind: "delete"; where: Condition[] }
 type Condition = { field: string; operator: "in" | "not_in" | "lt" | "lte" | "gt" | "gte" | "contains" |
   "starts_with" | "ends_with"; values: Value[]; isAlternative?: boolean; ignoresCase?: boolean }
 type Cursor = { ranges: Range[]; isOrdered: boolean; after?: string | undefined }
 type Fields = Record<string, Value>
+type FillStep = { keys: string[]; lastId: KeyPart | undefined; isLast: boolean }
 type KeyPart = string | number | boolean | null
 type Model = { name: string; unique: string[][]; references: Reference[]; expiry?: { field: string;
   keepMs: number } | undefined }
@@ -29,6 +34,7 @@ type Read = { kind: "page"; query: Query; cursor: Cursor | undefined; stamp: str
   model: string; where: Condition[]; count: number }
 type Reference = { field: string; parentModel: string; parentField: string; onDelete: "cascade" | "clear" |
   "refuse" }
+type Revocations = { keys: string[]; next: string | undefined; isFilling: boolean }
 type Value = string | number | boolean | Date | Secret | null
 type ValueKey = [string, string, KeyPart]
 type Write = { model: Model; id: string; change: Change }

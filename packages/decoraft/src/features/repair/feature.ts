@@ -1,5 +1,6 @@
 import { DecoraftError, type OrderedKey } from '../../toolkit/base/index.js';
 import { checkFields, isWorkflow, type TimerId } from '../../toolkit/protocol/index.js';
+import { hasDerivedEntities, isDerived } from '../../toolkit/state-machine/replica/machines/derived.js';
 import type { RegisteredMachine } from '../../toolkit/state-machine/replica/machines/registration.js';
 import type { EntryHandlers, ReplicaFeature } from '../../toolkit/state-machine/replica/registry/seams.js';
 import { RowChanges } from '../../toolkit/state-machine/store/row-changes.js';
@@ -96,6 +97,12 @@ export class Repairs implements ReplicaFeature {
     features.ownership.assertNotFrozen();
     const { key } = repair;
     const store = this.#getStore(repair);
+    const { instance, name } = store.machine;
+    if (isDerived(instance) || hasDerivedEntities(instance))
+      throw new DecoraftError(
+        'InvalidArgument',
+        `a repair of ${name} would leave copies that differ from their originals; edit or import the originals`,
+      );
     options.beforeChange?.(repair.machine, key);
     const entity = store.load(key);
     const stored = entity.header.entries;

@@ -23,6 +23,7 @@ import {
   getDueVersions,
   getLocalSupportedVersions,
   hashOperationTable,
+  listUnfilled,
   type LocalSupportedVersion,
   queryMember,
   type QueryMemberOptions,
@@ -164,7 +165,7 @@ export class MachineUpgradeCoordinator implements Duty {
   }
 
   waits(node: RaftNode): readonly Wait[] {
-    return [...this.#listWaitsForMembers(node), ...listWaitsForIndexes(node)];
+    return [...this.#listWaitsForMembers(node), ...listWaitsForCopies(node), ...listWaitsForIndexes(node)];
   }
 
   /** Other waits for members are part of a deployment, during which the previous release serves. */
@@ -426,6 +427,13 @@ export class MachineUpgradeCoordinator implements Duty {
     }
     this.#resetRetry();
   }
+}
+
+function listWaitsForCopies({ replica }: RaftNode): readonly Wait[] {
+  return Array.from(listUnfilled(replica), ([application, machine]) => ({
+    what: `the entities of ${machine}, which the new release of ${application} reads`,
+    details: 'they are copied from older data once all nodes have this build, unless a hold or a pause is on',
+  }));
 }
 
 /** Any client can read a wait, so it names no key. */

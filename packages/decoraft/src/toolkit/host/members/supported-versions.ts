@@ -6,7 +6,7 @@ import {
   type MachineId,
   type OperationTable,
 } from '../../protocol/index.js';
-import { getApplication, isWithdrawn, type Replica } from '../../state-machine/index.js';
+import { findUnfilled, getApplication, isWithdrawn, type Replica } from '../../state-machine/index.js';
 import type { NodeView } from '../common/node-view.js';
 import type { HostPorts } from '../common/ports.js';
 import { getElectionTimeoutMs, type HostSettings } from '../common/settings.js';
@@ -74,7 +74,9 @@ export function getDueVersions(
   { ignoresRoot = false } = {},
 ): readonly LocalSupportedVersion[] {
   const { machines } = replica;
+  const unfilled = listUnfilled(replica);
   const others = [...machines.runnable()].filter((own) => {
+    if (unfilled.has(getApplication(own))) return false;
     if (!ignoresRoot && !replica.features.ownership.mayActivate(own)) return false;
     if (replica.upgrades.isRollingBack(getApplication(own), own.table)) return false;
     const activated = machines.activations.of(own.id)?.activated;
@@ -87,6 +89,17 @@ export function getDueVersions(
   const whole = others.filter(({ table }) => !replica.upgrades.isPartial(table.code, switching));
   const isDue = whole.some((own) => used.has(own.id) || !replica.upgrades.canWaitForUse(own));
   return getLocalSupportedVersions(replica, isDue ? whole : []);
+}
+
+/** Returns the applications whose newest release must wait, each with the derived machine that it awaits. */
+export function listUnfilled({ machines }: Replica): ReadonlyMap<string, string> {
+  const unfilled = new Map<string, string>();
+  for (const own of machines.runnable()) {
+    const isActive = machines.activations.of(own.id)?.activated.table === getTableText(own.table).text;
+    const awaited = isActive ? undefined : findUnfilled(machines, own);
+    if (awaited !== undefined) unfilled.set(getApplication(own), awaited);
+  }
+  return unfilled;
 }
 
 export const hashOperationTable = (text: string): string => hash128(new TextEncoder().encode(text));

@@ -42,6 +42,12 @@ import type { CommandPosition } from '../../replica/common/position.js';
 import { createSection, type Section } from '../../replica/common/sections.js';
 import type { EditedInstance } from '../../replica/execution/command-method.js';
 import { decodeCall, getOperation } from '../../replica/machines/decode-call.js';
+import {
+  DERIVED_REASON,
+  hasDerivedEntities,
+  isDerived,
+  writeOriginal,
+} from '../../replica/machines/derived.js';
 import type { CallTable, RegisteredMachine } from '../../replica/machines/registration.js';
 import type {
   CheckContext,
@@ -197,6 +203,14 @@ export class Imports implements ReplicaFeature {
     const { keys, machine, table } = this.#findMachine(name);
     if (!machine.isTransactional)
       throw new DecoraftError('InvalidArgument', `${name} only takes all its data at once; import a dump`);
+    if (isDerived(machine.instance)) {
+      // The originals in the same dump create them again.
+      if (origin) return codec.encode(['unchanged'] satisfies ImportResult);
+      throw new DecoraftError(
+        'InvalidArgument',
+        `${name} takes no import, because ${DERIVED_REASON}; import those`,
+      );
+    }
     // An erasure may have been on its way when the leader checked this call.
     this.#checkAge(origin);
     if (origin && this.#isErased(origin, name, givenKey))
@@ -219,14 +233,16 @@ export class Imports implements ReplicaFeature {
       bookkeeping ??= writer.bookkeeping;
       return codec.encode(statuses);
     };
-    const run = ({ instance }: RegisteredMachine): Uint8Array =>
-      edit(instance, getRunning(instance, '$import') as EditedInstance);
+    const run = (self: RegisteredMachine): Uint8Array =>
+      writeOriginal(self, origin ? 'dump' : 'file', () =>
+        edit(self.instance, getRunning(self.instance, '$import') as EditedInstance),
+      );
     const method = {
       machine,
       name: '$import',
       where: `an import into ${name}`,
       observer: undefined,
-      edit,
+      edit: hasDerivedEntities(machine.instance) ? undefined : edit,
       run,
     };
     const result = commands.execute(method, position, key, call.args);

@@ -23,6 +23,7 @@ import {
   toJson,
 } from '../../../protocol/index.js';
 import { decodeCall, getOperation } from '../../replica/machines/decode-call.js';
+import { DERIVED_REASON, isDerived, writeOriginal } from '../../replica/machines/derived.js';
 import type { CommandMethod } from '../../replica/execution/command-method.js';
 import { toErrorOutcome } from '../../replica/common/entry-result.js';
 import type { CallTable, RegisteredMachine } from '../../replica/machines/registration.js';
@@ -198,7 +199,7 @@ export class OperatorCalls implements ReplicaFeature {
       const run = (self: RegisteredMachine): Uint8Array => {
         const slot = openSlot(self);
         if (slot.json !== seen) throw createConflictError(where, slot.json);
-        slot.write(value);
+        writeOriginal(self, 'edit', () => slot.write(value));
         return codec.encode(undefined);
       };
       const method: CommandMethod = {
@@ -222,7 +223,7 @@ export class OperatorCalls implements ReplicaFeature {
     if (!activated) throw new DecoraftError('NotFound', `the group runs no machine ${name}; check the name`);
     const { active: machine } = machines.find(id)!;
     const { state } = activated;
-    const obstacle = findWriteObstacle(machine);
+    const obstacle = isDerived(machine.instance) ? DERIVED_REASON : findWriteObstacle(machine);
     if (obstacle || !state) {
       const reason = obstacle ?? 'its class stores no typed fields';
       throw new DecoraftError(

@@ -258,7 +258,7 @@ export class BoundOperation implements CommandMethod, CallTarget {
 /** Calls a hook that runs like a command. Throws like {@link callMethod}. */
 export function callHook(
   self: RegisteredMachine,
-  name: 'beforeErasure' | 'sessionEnded',
+  name: '$afterIntervention' | 'beforeErasure' | 'sessionEnded',
   args: readonly unknown[],
 ): unknown {
   return callMethod(self.instance, { name, where: `${self.name}.${name}`, subject: 'it' }, args);
