@@ -2,7 +2,8 @@
 import { createLoginToken, Logouts } from '@decoraft/better-auth/server';
 import { connect } from 'decoraft/client';
 import { Eraser } from 'decoraft/features/erasure';
-import { toEditCall } from 'decoraft/internal/protocol';
+import { RepairClient } from 'decoraft/internal/features/repair';
+import { machineId, toEditCall } from 'decoraft/internal/protocol';
 import { ClusterAdmin, entities } from 'decoraft/server';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, it, onTestFinished } from 'vitest';
@@ -148,6 +149,28 @@ it('an edit of a record reaches its copy, and an operator cannot change a copy',
   );
   await operate(`call --internal authMembers.replace ${id}/${bob.id} null x`);
   await expect.poll(() => listMembers(id), POLL).toEqual(members);
+});
+
+it('a repair refuses the records and the copies', async () => {
+  const { addTeam, bob, node } = await start();
+  const { id, memberId } = await addTeam();
+  const { members, replica } = node.raft.groupStatus.node!;
+  const repairs = await RepairClient.connect({ addresses: [node.address], secret }, members.clusterId);
+  onTestFinished(() => repairs.close());
+  for (const [name, key] of [
+    ['authRecords', `member/${memberId}`],
+    ['authMembers', `${id}/${bob.id}`],
+  ] as const) {
+    const machine = machineId(name);
+    const { changedAt } = replica.entities.stores.get(machine)!.load(key).header;
+    const deletion = { machine, key, changedAt, record: new Uint8Array(), clearsTables: false, rows: [] };
+    expect(
+      await repairs.repair('main', { kind: 'repair.entity', operator: '', sinceMs: 0, ...deletion }),
+    ).toEqual({
+      kind: 'refused',
+      reason: expect.stringContaining('would leave copies that differ'),
+    });
+  }
 });
 
 it('an import creates the copies from the records, whatever copies the dump has', async () => {

@@ -97,12 +97,6 @@ export class Repairs implements ReplicaFeature {
     features.ownership.assertNotFrozen();
     const { key } = repair;
     const store = this.#getStore(repair);
-    const { instance, name } = store.machine;
-    if (isDerived(instance) || hasDerivedEntities(instance))
-      throw new DecoraftError(
-        'InvalidArgument',
-        `a repair of ${name} would leave copies that differ from their originals; edit or import the originals`,
-      );
     options.beforeChange?.(repair.machine, key);
     const entity = store.load(key);
     const stored = entity.header.entries;
@@ -159,6 +153,11 @@ export class Repairs implements ReplicaFeature {
     const { entities, features, machines } = this.#replica;
     features.ownership.assertReady();
     const store = machines.activations.of(machine) && entities.stores.get(machine);
+    if (store && (isDerived(store.machine.instance) || hasDerivedEntities(store.machine.instance)))
+      throw new DecoraftError(
+        'InvalidArgument',
+        `a repair of ${store.machine.name} would leave copies that differ from their originals; edit or import the originals`,
+      );
     if (store && !isWorkflow(store.machine.table)) return store;
     const message = `the group has no entities with the ID ${machine} that can be repaired; make a new plan`;
     throw new DecoraftError('NotFound', message);

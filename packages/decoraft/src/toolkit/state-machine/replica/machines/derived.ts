@@ -14,6 +14,7 @@ import type { MachineRegistry } from '../registry/machine-registry.js';
 import { callHook } from '../registry/operation.js';
 import { getDefinition } from './definition.js';
 import type { RegisteredMachine } from './registration.js';
+import { getOriginal } from './released-instance.js';
 
 /** A dump holds data that commands have stored. A person has written the other two. */
 export type InterventionSource = 'edit' | 'file' | 'dump';
@@ -47,7 +48,7 @@ export function writeOriginal<Result>(
  * group must not switch to that class yet, because it would take a missing copy for missing data.
  */
 export function findUnfilled(machines: MachineRegistry, reader: RegisteredMachine): string | undefined {
-  const { receiverNames = [] } = getDefinition(reader.instance.constructor);
+  const { receiverNames = [] } = getDefinition(getOriginal(reader.instance).constructor);
   return receiverNames.find((name) => {
     const copies = machines.find(machineId(name))?.newest;
     const filler = copies && findFiller(copies.instance);
