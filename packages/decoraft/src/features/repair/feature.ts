@@ -1,6 +1,6 @@
 import { DecoraftError, type OrderedKey } from '../../toolkit/base/index.js';
 import { checkFields, isWorkflow, type TimerId } from '../../toolkit/protocol/index.js';
-import { hasDerivedEntities, isDerived } from '../../toolkit/state-machine/replica/machines/derived.js';
+import { hasDerivedEntities, isDerived } from '../../toolkit/state-machine/replica/registry/derived.js';
 import type { RegisteredMachine } from '../../toolkit/state-machine/replica/machines/registration.js';
 import type { EntryHandlers, ReplicaFeature } from '../../toolkit/state-machine/replica/registry/seams.js';
 import { RowChanges } from '../../toolkit/state-machine/store/row-changes.js';

@@ -192,7 +192,7 @@ export {
 export { type InstanceData, readEntityData } from './store/entities/read-record.js';
 export { migrateFields } from './replica/machines/migration.js';
 export { listConversions, type MigrationStep } from './replica/machines/row-migration.js';
-export { findUnfilled } from './replica/machines/derived.js';
+export { findUnfilled } from './replica/registry/derived.js';
 export { findImportObstacle } from './features/operator/intervention.js';
 export { decodeState } from './fields/decoder.js';
 export { encodeState } from './fields/encoder.js';

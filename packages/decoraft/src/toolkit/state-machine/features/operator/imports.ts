@@ -47,7 +47,7 @@ import {
   hasDerivedEntities,
   isDerived,
   writeOriginal,
-} from '../../replica/machines/derived.js';
+} from '../../replica/registry/derived.js';
 import type { CallTable, RegisteredMachine } from '../../replica/machines/registration.js';
 import type {
   CheckContext,

@@ -23,7 +23,7 @@ import {
   toJson,
 } from '../../../protocol/index.js';
 import { decodeCall, getOperation } from '../../replica/machines/decode-call.js';
-import { DERIVED_REASON, isDerived, writeOriginal } from '../../replica/machines/derived.js';
+import { DERIVED_REASON, isDerived, writeOriginal } from '../../replica/registry/derived.js';
 import type { CommandMethod } from '../../replica/execution/command-method.js';
 import { toErrorOutcome } from '../../replica/common/entry-result.js';
 import type { CallTable, RegisteredMachine } from '../../replica/machines/registration.js';

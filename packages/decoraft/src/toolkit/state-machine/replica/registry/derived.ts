@@ -10,11 +10,11 @@
 import { machineId } from '../../../protocol/index.js';
 import type { StateMachine } from '../../api/machine.js';
 import { copyGraph } from '../../fields/object-graph.js';
-import type { MachineRegistry } from '../registry/machine-registry.js';
-import { callHook } from '../registry/operation.js';
-import { getDefinition } from './definition.js';
-import type { RegisteredMachine } from './registration.js';
-import { getOriginal } from './released-instance.js';
+import type { MachineRegistry } from './machine-registry.js';
+import { callHook } from './operation.js';
+import { getDefinition } from '../machines/definition.js';
+import type { RegisteredMachine } from '../machines/registration.js';
+import { getOriginal } from '../machines/released-instance.js';
 
 /** A dump holds data that commands have stored. A person has written the other two. */
 export type InterventionSource = 'edit' | 'file' | 'dump';
