@@ -4,7 +4,11 @@ import { startNode } from 'decoraft/server';
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { type Placement, resolvePlacement } from '../../packages/decoraft/src/node/environment.js';
+import {
+  type Placement,
+  resolvePlacement,
+  resolveZone,
+} from '../../packages/decoraft/src/node/environment.js';
 
 const DNS = 'db:2200?expect=3';
 
@@ -15,6 +19,27 @@ function place(short: object, options: Partial<Placement> = {}, addresses = ['10
   );
   return resolvePlacement(options, { variables, hostName: 'host', listAddresses: () => addresses });
 }
+
+describe('the zone', () => {
+  const POD = { KUBERNETES_SERVICE_HOST: '10.96.0.1' };
+  const ODD = `Büro "7" ${'x'.repeat(250)}`;
+
+  it.each([
+    ['the host name', 'db-1', {}, 'db-1'],
+    ['any host name', ODD, { DECORAFT_ZONE: ' ' }, ODD],
+    ['the variable', 'shop-0', { ...POD, DECORAFT_ZONE: 'worker-3' }, 'worker-3'],
+    ['not the name of a pod', 'shop-0', POD, ''],
+    ['not the name of a container', 'node-1', { container: 'docker' }, ''],
+    ['not the ID of a container', '3f4e9a01bc7d', {}, ''],
+    ['the container of a local cluster', 'dev', { ...POD, DECORAFT_PEERS: 'a=127.0.0.1:1' }, 'dev'],
+  ])('is %s', (_, hostName, given, expected) => {
+    const variables = { DECORAFT_ID: 'a', DECORAFT_PEERS: DNS, ...given };
+    const environment = { variables, hostName, listAddresses: () => ['10.0.0.7'] };
+    const placement = resolvePlacement({}, environment);
+    expect(resolveZone(undefined, placement, environment)).toBe(expected);
+    expect(resolveZone('north', placement, environment)).toBe('north');
+  });
+});
 
 describe('environment variables', () => {
   it.each([{}, { ID: '', PEERS: ' ', DATA: '' }])('default to one node on loopback: %o', (variables) => {

@@ -390,6 +390,30 @@ export const IMPAIRMENTS: Readonly<Record<ProblemCode, Impairment>> = {
       return { inspector: new Inspector(await startReal(options)), place: { node: 'a' } };
     },
   },
+  'zone-holds-majority': {
+    exitCode: 0,
+    async induce() {
+      const { cluster } = await startMonitored();
+      await cluster.joinNode('d');
+      // All four nodes vote, because the cluster lacks the option placement.
+      const setZones = (zones: string): void => {
+        for (const [at, id] of [...IDS, 'd'].entries()) cluster.node(id).groupStatus.zone = zones.charAt(at);
+      };
+      setZones('xxyz');
+      return settle(cluster, MAIN, () => setZones('wxyz'));
+    },
+  },
+  'zone-unknown': {
+    exitCode: 0,
+    async induce() {
+      const { cluster } = await startMonitored();
+      await cluster.joinNode('d');
+      for (const id of IDS) cluster.node(id).groupStatus.zone = id;
+      const { groupStatus } = cluster.node('d');
+      groupStatus.zone = '';
+      return settle(cluster, { node: 'd' }, () => (groupStatus.zone = 'd'));
+    },
+  },
   'copy-held': {
     exitCode: 0,
     async induce() {

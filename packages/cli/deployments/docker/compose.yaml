@@ -7,11 +7,13 @@
 #web # The page is at http://localhost. On a server, add SITE=https://app.example.org to .env.
 #web # Caddy then obtains a certificate for that name.
 #web #
-# To add a node, copy node-3 and its volume.
+# To add a node, copy node-3 and its volume. Keep `expect` above half of the nodes.
 name: '{{service}}'
 
 x-environment: &environment
   DECORAFT_PEERS: nodes:2100?expect=3
+  # All nodes share one host, and fail with it.
+  DECORAFT_ZONE: docker-host
   DECORAFT_SECRET: ${DECORAFT_SECRET:?put the output of npx decoraft secret into .env}
 #web   BETTER_AUTH_SECRET: ${BETTER_AUTH_SECRET:?put another output of npx decoraft secret into .env}
 #web   PAGE_ORIGIN: ${SITE:-http://localhost}

@@ -23,6 +23,8 @@ COPY --from=pruned /app/dist dist
 RUN install -d -o node -g node /data
 USER 1000:1000
 ENV NODE_ENV=production
+# Keeps the node from taking the name of its container for that of its host.
+ENV container=docker
 # A subdirectory, because the root of a volume may belong to another user and contain lost+found.
 ENV DECORAFT_DATA=/data/decoraft
 VOLUME /data

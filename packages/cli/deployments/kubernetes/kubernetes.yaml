@@ -13,7 +13,7 @@ kind: StatefulSet
 metadata:
   name: '{{service}}'
 spec:
-  # To scale, change only this number: 3 or 5. From 5 to 7, also set `expect=5` below.
+  # One pod uses one core. With more than five, raise `expect` below to more than half of this number.
   replicas: 3
   serviceName: '{{service}}-peers'
   # No pod is ready before a majority runs, so pods must not wait for each other.
@@ -64,6 +64,11 @@ spec:
               value: '{{service}}-peers:2100?expect=3'
             - name: DECORAFT_ADVERTISE
               value: '$(DECORAFT_ID).{{service}}-peers.$(NAMESPACE).svc:2100'
+            # Pods on one host fail together, so the cluster keeps the replicas of each group on different hosts.
+            - name: DECORAFT_ZONE
+              valueFrom:
+                fieldRef:
+                  fieldPath: spec.nodeName
             - name: DECORAFT_SECRET
               valueFrom:
                 secretKeyRef:

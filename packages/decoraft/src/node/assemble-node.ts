@@ -84,18 +84,18 @@ export interface DecoraftNode {
    *   the part with the most keys. The name of such a part, `rooms--2`, selects that one.
    * @returns The names of the new groups, when they serve their keys. Waits without a limit.
    * @throws DecoraftError `NotFound`; `InvalidArgument` if the group has no entities, has 64 parts, or is in
-   *   another split or an upgrade; `Cancelled` if this node closes; `Unavailable` or `Indeterminate` if `main` has no
-   *   leader for 25 s; `Unavailable` if a new group does not start its machines within 10 s; `SchemaMismatch` while a
-   *   node runs without `groups` or `placement`. After `Cancelled` or `Indeterminate`, {@link getPlacement} shows
-   *   whether the split continues.
+   *   another split or an upgrade, or if a missing zone could leave the majority of a part on one host; `Cancelled` if
+   *   this node closes; `Unavailable` or `Indeterminate` if `main` has no leader for 25 s; `Unavailable` if a new group
+   *   does not start its machines within 10 s; `SchemaMismatch` while a node runs without `groups` or `placement`.
+   *   After `Cancelled` or `Indeterminate`, {@link getPlacement} shows whether the split continues.
    */
   splitGroup(name: string): Promise<readonly string[]>;
   /**
    * Starts to move all placed groups and the vote in `main` off a node, or lets it receive groups again.
    * Resolves when the table has the change; {@link getPlacement} shows the progress.
    *
-   * @throws DecoraftError `NotFound`; `InvalidArgument` if too few nodes would remain; like {@link splitGroup} if
-   *   `main` has no leader.
+   * @throws DecoraftError `NotFound`; `InvalidArgument` if too few nodes would remain, or two of three zones; like
+   *   {@link splitGroup} if `main` has no leader.
    */
   setDraining(id: string, isDraining: boolean): Promise<void>;
   /**

@@ -37,6 +37,11 @@ export interface Environment {
 
 const SINGLE_NODE_ADDRESS = '127.0.0.1:2100';
 
+/** Kubernetes sets the first in every pod. Podman and the Dockerfile of `decoraft init` set the second. */
+const CONTAINER_VARIABLES = ['KUBERNETES_SERVICE_HOST', 'container'];
+/** The default host name in Docker. */
+const CONTAINER_ID = /^[\da-f]{12}$/;
+
 /** Contains the default directory of each node. */
 export const DEFAULT_PARENT = './data';
 
@@ -100,6 +105,23 @@ export function resolvePlacement(options: Partial<Placement>, environment: Envir
     listen: listen ?? toBindable(listed ?? address),
     ...(address !== listed && { advertise: address }),
   };
+}
+
+/**
+ * Returns the option, `DECORAFT_ZONE` or the name of the host. A container has a name of its own, which would make two
+ * nodes on one host look independent. Its zone is therefore empty, unless all nodes share its loopback address.
+ */
+export function resolveZone(
+  option: string | undefined,
+  { advertise, id, peers }: Placement,
+  { hostName, variables }: Environment,
+): string {
+  const given = option ?? readVariable(variables, 'DECORAFT_ZONE');
+  if (given !== undefined) return given;
+  const isContainer = CONTAINER_VARIABLES.some((name) => variables[name]) || CONTAINER_ID.test(hostName);
+  if (!isContainer) return hostName;
+  const address = advertise ?? findListedAddress(parsePeers(peers), id)!;
+  return isLoopback(splitAddress(address, 'the address of this node').host) ? hostName : '';
 }
 
 /** Replaces a wildcard by the only address of this host. Prefers IPv4, like the lookup of peers. */

@@ -31,7 +31,13 @@ import { assembleNode, type DecoraftNode } from './assemble-node.js';
 import { checkNodeOptions } from './check-options.js';
 import { checkDataDirectory, DEVELOPMENT_MARK, IN_MEMORY } from './data-directory.js';
 import { announceNode } from './drafts.js';
-import { checkVariableNames, type Placement, readEnvironment, resolvePlacement } from './environment.js';
+import {
+  checkVariableNames,
+  type Placement,
+  readEnvironment,
+  resolvePlacement,
+  resolveZone,
+} from './environment.js';
 import type { NodeOptions } from './options.js';
 import { offerProgram } from './program.js';
 import { assertSafeguards, listSafeguards } from './safeguards.js';
@@ -43,7 +49,7 @@ const REQUESTS = 'HTTP requests';
 /**
  * Starts a node in this process, with the system clock, files and WebSockets. {@link assembleNode} accepts
  * other ones. Omitted options come from `DECORAFT_ID`, `DECORAFT_PEERS`, `DECORAFT_DATA`, `DECORAFT_LISTEN`,
- * `DECORAFT_ADVERTISE`, `DECORAFT_SECRET`, `DECORAFT_INSECURE` and `DECORAFT_BACKUP`. With
+ * `DECORAFT_ADVERTISE`, `DECORAFT_ZONE`, `DECORAFT_SECRET`, `DECORAFT_INSECURE` and `DECORAFT_BACKUP`. With
  * `NODE_ENV=production`, the node needs authentication or `insecure: true`, creates only a directory that was
  * named, and runs only the code that `decoraft release` has kept.
  *
@@ -128,10 +134,8 @@ async function assembleWithSystem(options: NodeOptions & Placement): Promise<Dec
   const logger = createSafeLogger(given);
   const { onFatal = (error) => void setImmediate(throwUncaught, offerReset(error, dataDir)) } = options;
   const mode = resolveConsoleMode(options);
-  const placement = (options.placement ?? options.groups) && {
-    zone: process.env['DECORAFT_ZONE']?.trim() || undefined,
-    ...options.placement,
-  };
+  const zone = resolveZone(options.placement?.zone, options, readEnvironment());
+  const placement = (options.placement ?? options.groups) && { ...options.placement, zone };
   const node = await assembleNode(
     { ...description, onFatal, ...(placement && { placement }) },
     {
@@ -148,6 +152,8 @@ async function assembleWithSystem(options: NodeOptions & Placement): Promise<Dec
   ).catch((thrown: unknown) => {
     throw offerReset(thrown, dataDir);
   });
+  // Also without placement, the check of the cluster compares the zones of the voters.
+  node.raft.groupStatus.zone = zone;
   const { secret } = node.server.options;
   if (mode)
     addConsole(node, { origins: options.origins ?? [], secret: mode === 'open' ? secret : undefined });

@@ -6,6 +6,7 @@
  *
  * - `records.ts`, `placement-table.machine.ts`: the table in the group `main`.
  * - `planner.ts`: the leader of `main` chooses the nodes of each group, and its own voters.
+ * - `zones.ts`: the splits and drains that are refused, because the planner could not keep replicas apart.
  * - `member-change.ts`: the leader of each group changes its members to those nodes.
  * - `splits.ts`: the groups that a split adds to the table. `features/split/` moves their entities.
  * - `placement.service.ts`: the methods for operators and for other nodes.

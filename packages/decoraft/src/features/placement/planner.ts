@@ -34,7 +34,9 @@ export function plan(input: PlannerInput): readonly Assignment[] {
   const { groups } = input;
   for (const group of groups) if (group.nodes.length === 0) draft.placeNew(group);
   for (const group of groups) if (group.nodes.length > 0) draft.repair(group);
-  const gains = groups.map((group) => ({ group, gain: draft.findMove(group)?.gain ?? 0 }));
+  // A move to a node without a zone could crowd a group that is safe now.
+  const movable = hasUnknownZones(input.nodes.filter(isOpen)) ? [] : groups;
+  const gains = movable.map((group) => ({ group, gain: draft.findMove(group)?.gain ?? 0 }));
   for (const { group } of gains.filter(({ gain }) => gain > 0).toSorted((a, b) => b.gain - a.gain))
     draft.balance(group);
   while (draft.balanceLeaders());
@@ -50,6 +52,10 @@ export function chooseVoters(nodes: readonly PlannedNode[], voters: readonly str
   // A draining node comes last, but two voters would survive no failure.
   const candidates = nodes.filter(({ id, state }) => voters.includes(id) || state === 'up');
   const size = Math.min(candidates.filter(isUsable).length >= 5 ? 5 : 3, candidates.length);
+  const staying = candidates.filter((node) => voters.includes(node.id) && isUsable(node));
+  // A new leader lacks the zones of the nodes that are down. Any exchange could then crowd one of those zones.
+  const isComplete = staying.length === size && voters.length === size;
+  if (isComplete && hasUnknownZones(candidates.filter(isUsable))) return voters;
   const chosen: PlannedNode[] = [];
   while (chosen.length < size) {
     const others = candidates.filter((node) => !chosen.includes(node));
@@ -67,6 +73,11 @@ export function chooseVoters(nodes: readonly PlannedNode[], voters: readonly str
 /** Whether a majority remains after the loss of any one zone. */
 function survivesZones(voters: readonly PlannedNode[]): boolean {
   return voters.every((voter) => 2 * (countNeighbours(voter, voters) + 1) < voters.length);
+}
+
+/** Whether only some nodes have a zone, as during an upgrade from 1.0.0-rc.5. The others may be in any zone. */
+function hasUnknownZones(nodes: readonly PlannedNode[]): boolean {
+  return nodes.some(({ zone }) => zone === '') && nodes.some(({ zone }) => zone !== '');
 }
 
 /** Whether a node may keep its replicas. */

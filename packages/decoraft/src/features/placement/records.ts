@@ -66,7 +66,7 @@ export type Admission =
 /** A node's description of itself. */
 export interface NodeLabel {
   readonly id: string;
-  /** Empty if the node names none. */
+  /** Empty if unknown: see `PlacementOptions.zone`. */
   readonly zone: string;
 }
 

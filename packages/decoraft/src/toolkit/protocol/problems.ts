@@ -38,6 +38,9 @@ const REMEDIES = {
     'node-unchecked': 'Use the secret, or a token with the role decoraft:admin.',
     'not-serving': 'Unless the node is stopping, see why your program has set that status.',
     'settings-conflict': 'Correct the settings before the next deployment.',
+    'zone-holds-majority':
+      'With the option placement, wait while the replicas move. Otherwise run equally many nodes in each zone.',
+    'zone-unknown': 'Set DECORAFT_ZONE to the name of its host; in Kubernetes, to spec.nodeName.',
     'copy-held':
       'To replace its original, restore again with --replace. To let it act as a cluster of its own, run `decoraft machine resume --all`.',
     'diverged-earlier': 'Correct the named code, or else check the memory of that host. Then restart it.',
@@ -83,6 +86,7 @@ const OF_NODE: readonly ProblemCode[] = [
   'node-unchecked',
   'not-serving',
   'settings-conflict',
+  'zone-unknown',
   'files-missing',
   'disk-full',
   'disk-nearly-full',

@@ -65,3 +65,4 @@ export { describePendingWrite, MAX_DELAY_MS } from './health/replica-problems.js
 export { createReport, fetchReport } from './health/report.js';
 export { StartChecks } from './group/start-checks.js';
 export { explainMissingFeature } from './group/missing-feature.js';
+export { MIN_SAFE_ZONES } from './health/zone-problems.js';

@@ -174,7 +174,53 @@ describe('the planner', () => {
   });
 });
 
+/** The first letter of an ID names the host. */
+const onHosts = (ids: string, more: Partial<PlannedNode> = {}) =>
+  ids.split(' ').map((id) => createNode(id, { zone: id.charAt(0), ...more }));
+const listHosts = (ids: readonly string[]): string =>
+  ids
+    .map((id) => id.charAt(0))
+    .toSorted()
+    .join('');
+
+describe('with several nodes on a host, the planner', () => {
+  it.each([
+    ['a fourth host', 'b1 b2 c1 c2 d1', /^bcd$/],
+    ['both remaining hosts', 'b1 b2 b3 c1', /^bbc$/],
+  ])('replaces a dead host on %s, and spreads the groups when it returns', (_, ids, expected) => {
+    const all = onHosts(`a1 a2 ${ids}`);
+    const placed = converge(all, createGroups(4)).groups;
+    const { groups } = converge([...onHosts('a1 a2', { state: 'dead' }), ...onHosts(ids)], placed);
+    for (const { nodes } of groups) expect(listHosts(nodes)).toMatch(expected);
+    for (const { nodes } of converge(all, groups).groups) expect(new Set(listHosts(nodes)).size).toBe(3);
+  });
+
+  it('moves no replica to a node whose zone is still unknown', () => {
+    const groups = [0, 1].map((at) => createGroup(`g${at}`, ['a1', 'b1', 'c1']));
+    const nodes = [...onHosts('a1 b1 c1'), ...onHosts('c2', { zone: '' })];
+    expect(converge(nodes, groups).moves).toBe(0);
+    expect(converge(onHosts('a1 b1 c1 c2'), groups).moves).toBe(1);
+  });
+});
+
 describe('the voters of main', () => {
+  it.each([
+    ['a1 a2 b1 b2 c1 c2', /^(?!.*(.)\1\1).{5}$/],
+    ['a1 a2 a3 a4 b1 b2 b3 b4 c1 c2 c3 c4', /^(?!.*(.)\1\1).{5}$/],
+    ['a1 a2 a3 a4 b1 c1', /^abc$/],
+  ])('survive any host of %s', (ids, expected) => {
+    expect(listHosts(chooseVoters(onHosts(ids), ids.split(' ')))).toMatch(expected);
+  });
+
+  it.each([
+    ['down under a new leader', { zone: '', state: 'down' }],
+    ['of an earlier version', { zone: '' }],
+  ] as const)('stay while two of them are %s, whose host could get a third', (_, unknown) => {
+    const nodes = [...onHosts('a1 a2', unknown), ...onHosts('a3 b1 b2 c1')];
+    const voters = ['b1', 'a1', 'a2', 'b2', 'c1'];
+    expect(chooseVoters(nodes, voters)).toEqual(voters);
+  });
+
   it('are three if five would put the majority into one zone', () => {
     const inZones = (zones: string) =>
       IDS.slice(0, 5).map((id, at) => createNode(id, { zone: zones.charAt(at) }));

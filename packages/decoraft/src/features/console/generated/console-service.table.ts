@@ -53,7 +53,8 @@ type ProblemCode = "backup-behind" | "backup-incomplete" | "backup-overdue" | "c
   "messages-wait" | "migration-failed" | "no-leader" | "node-down" | "node-unchecked" | "not-serving" |
   "part-waits" | "queue-backlog" | "queue-failed-items" | "replica-diverged" | "replica-down" |
   "replica-lags" | "runs-paused" | "runs-stuck" | "settings-conflict" | "snapshots-fail" | "state-full" |
-  "state-nearly-full" | "undecided-call" | "user-near-quota" | "vote-missing"
+  "state-nearly-full" | "undecided-call" | "user-near-quota" | "vote-missing" | "zone-holds-majority" |
+  "zone-unknown"
 type ProblemLevel = "outage" | "redundancy" | "attention"
 type TimerList = { count: number; nowMs: number; next: CallRecord[] }
 type VersionList = { isHeld: boolean; applications: VersionRecord[] }

@@ -27,6 +27,7 @@ import {
   PLACEMENT_NAME,
   type PlacementOverview,
 } from '../records.js';
+import { assertZonesForDrain, assertZonesForSplit } from '../zones.js';
 import { ClusterView } from './cluster-view.js';
 import { Coordinator } from './coordinator.js';
 import { Courier } from './courier.js';
@@ -50,7 +51,8 @@ export interface PlacementOptions {
   readonly replicas?: 3 | 5;
   /**
    * The part of the cluster that may fail together with this node, such as an availability zone. Replicas of
-   * a group go to different zones. `startNode` defaults to `DECORAFT_ZONE`.
+   * a group go to different zones. `startNode` defaults to `DECORAFT_ZONE`, and then to the name of the host. A
+   * container cannot see that name, so it has no default, and a cluster with more nodes than replicas refuses to split.
    */
   readonly zone?: string | undefined;
   /** Milliseconds after which the replicas of a node that is down are replaced; 300,000 by default. */
@@ -107,6 +109,7 @@ export class NodePlacement implements PlacementHost {
       findHosts: (group) => view.findHosts(group),
       callLeader: (...call) => view.callLeader(...call),
     };
+    main.groupStatus.zone = placement.zone;
     main.groupStatus.addPart({ findProblems: () => this.#replicas.findProblems() });
     main.register(PLACEMENT_NAME, new PlacementTable());
     server.register(PLACEMENT_NAME, new PlacementService(this));
@@ -161,6 +164,9 @@ export class NodePlacement implements PlacementHost {
       await sleep(this.#options.ports.clock, ROUND_MS, view.closed);
     // Without a leader, the command below waits and reports it.
     await view.catchUp().catch(() => undefined);
+    // Only `assembleNode` leaves the option out, as in a simulation, whose nodes share no host.
+    if (this.#options.placement.zone !== undefined)
+      assertZonesForSplit((await this.getOverview()).nodes, name, this.#replicaCount);
     return startSplit(view, name, [view.main, ...this.listServed()]);
   }
 
@@ -187,7 +193,9 @@ export class NodePlacement implements PlacementHost {
         `no node has the id ${JSON.stringify(node)}; the nodes are ${ids.join(', ')}`,
       );
     if (!isDraining) return table.undrain(node);
-    const up = (await this.getOverview()).nodes.flatMap(({ id, isUp }) => (isUp ? id : []));
+    const { nodes } = await this.getOverview();
+    assertZonesForDrain(nodes, node, this.#replicaCount);
+    const up = nodes.flatMap(({ id, isUp }) => (isUp ? id : []));
     const remaining = await table.drain(node, up, this.#replicaCount);
     if (remaining < this.#replicaCount) {
       const message = `without ${node}, ${remaining} nodes would remain for ${this.#replicaCount} replicas of each group; add or start a node first`;

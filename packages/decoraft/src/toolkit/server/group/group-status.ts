@@ -61,6 +61,8 @@ export class GroupStatus {
   readonly expiry: { readonly ageMs: number; readonly maxAgeMs: number };
   readonly logTime: LogTimeKeeper;
   readonly volume: Volume;
+  /** Set for the main group of a node: see `ReplicaReport.zone`. */
+  zone: string | undefined;
   readonly #duties: Duties;
   readonly #parts: FeaturePart[] = [];
 

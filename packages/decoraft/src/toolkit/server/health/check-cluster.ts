@@ -1,6 +1,6 @@
 /**
  * Collects the problems of all replicas, and adds those that only a comparison shows: a node that does not respond, a
- * group without a leader, a replica that lags. The command line and the nodes run the same check.
+ * group without a leader, a replica that lags, a majority in one zone. The command line and the nodes run the same check.
  */
 import { type Clock, getErrorMessage, sleep } from '../../base/index.js';
 import {
@@ -15,6 +15,7 @@ import {
 } from '../../protocol/index.js';
 import { addWaits } from './replica-problems.js';
 import type { ReplicaReport } from './report.js';
+import { findZoneProblems } from './zone-problems.js';
 
 /** A replica is up to date if it reaches, within this time, the entry that its leader had when the check began. */
 const CATCH_UP_MS = 2_000;
@@ -59,8 +60,9 @@ export async function checkCluster(
   groups: readonly CheckedGroup[],
   ports: CheckPorts,
 ): Promise<ClusterHealth> {
-  const results = await Promise.all(groups.map((group) => new GroupCheck(group, ports).run()));
-  const all = results.flatMap(({ problems }) => problems);
+  const checks = groups.map((group) => new GroupCheck(group, ports));
+  const results = await Promise.all(checks.map((check) => check.run()));
+  const all = [...results.flatMap(({ problems }) => problems), ...findZoneProblems(checks)];
   return {
     problems: mergeProblems(omitEffects(all)),
     failureTolerance: Math.min(...results.map(({ failureTolerance }) => failureTolerance)),
@@ -105,6 +107,18 @@ class GroupCheck {
       await this.#read(this.#members.filter(({ id }) => !this.#responses.get(id)?.error));
     }
     return { problems: this.#listProblems(), failureTolerance: this.#countSpareVoters() };
+  }
+
+  get name(): string {
+    return this.#group.name;
+  }
+
+  get voters(): readonly string[] {
+    return this.#members.filter(isVoter).map(({ id }) => id);
+  }
+
+  get zones(): readonly (readonly [node: string, zone: string])[] {
+    return [...this.#responses].flatMap(([id, { zone }]) => (zone === undefined ? [] : [[id, zone]]));
   }
 
   async #read(members: readonly GroupMember[]): Promise<void> {

@@ -21,11 +21,17 @@ export interface ReplicaReport {
   /** `undefined` unless the replica serves. */
   readonly info: GroupInfo | undefined;
   readonly problems: readonly Problem[];
+  /**
+   * The same for nodes that may fail together. Empty in a container that was given none. `undefined` in a simulation,
+   * from an earlier version, and for a group other than `main`.
+   */
+  readonly zone?: string | undefined;
 }
 
 /** One group on this node. Implemented by `GroupStatus`. */
 interface ReportingGroup extends DashboardGroup {
   readonly nodeId: string;
+  readonly zone: string | undefined;
   readInfo(): GroupInfo | undefined;
   findProblems(info: GroupInfo | undefined): readonly Problem[];
 }
@@ -37,7 +43,7 @@ export async function createReport(group: ReportingGroup): Promise<ReplicaReport
   const place = { group: group.group, node: group.nodeId };
   const costly = [...ofMachines, ...ofProcess].map((finding) => toProblem(finding, place));
   const info = group.readInfo();
-  return { info, problems: [...group.findProblems(info), ...costly] };
+  return { info, problems: [...group.findProblems(info), ...costly], zone: group.zone };
 }
 
 function findLowDescriptors(): readonly Finding[] {
