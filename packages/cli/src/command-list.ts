@@ -235,7 +235,7 @@ export const COMMANDS_BY_HEADING: Readonly<
       subcommands: {
         split: {
           summary: 'Divide the entities of a group in two.',
-          load: async () => (await import('./cluster/placement.js')).splitCommand,
+          load: async () => (await import('./cluster/split.js')).splitCommand,
         },
         faults: {
           summary: 'List the calls that have run out of time, memory or stack.',

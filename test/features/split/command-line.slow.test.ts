@@ -25,6 +25,24 @@ async function decoraft(
   return `${code}: ${output.join('\n')}`;
 }
 
+it('--parts reaches its number once, also after an interruption', { tags: 'long' }, async () => {
+  const cluster = new SecureCluster();
+  onTestFinished(() => cluster.close());
+  await cluster.startAll({ machines: createMachines(), placement: {} }, ['a']);
+  vi.stubEnv('DECORAFT_SECRET', cluster.secret);
+  vi.stubEnv('DECORAFT_ADDRESSES', cluster.peers['a']);
+  expect(await decoraft(`call rooms.post ${MOVES} before`)).toBe('0: 1');
+  expect(await decoraft('group split rooms --parts 1')).toBe('0: main holds 100 % of the keys.');
+  expect(await decoraft('group split rooms', Promise.resolve())).toMatch(/^1: .*only with --parts/s);
+
+  expect((await decoraft('group split rooms --parts 4')).match(/holds 25 %/g)).toHaveLength(4);
+  for (const line of ['rooms --parts 4', 'main --parts 2'])
+    expect(await decoraft(`group split ${line} --json`)).toBe('0: {"split":"main","created":[]}');
+  expect(await decoraft(`call rooms.post ${MOVES} after`)).toBe('0: 2');
+  for (const line of ['main--2 --parts 8', 'halls --parts 8', 'rooms --parts 64', 'rooms --parts 2.5'])
+    expect(await decoraft(`group split ${line}`)).toMatch(/^2: /);
+});
+
 it('the command line splits, and then shows, calls and backs up the parts', { tags: 'long' }, async () => {
   const cluster = new SecureCluster();
   onTestFinished(() => cluster.close());

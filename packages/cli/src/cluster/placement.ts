@@ -1,60 +1,14 @@
 import { DecoraftError } from 'decoraft/client';
 import { openPlacement } from 'decoraft/features/placement';
 import { sleep, systemClock } from 'decoraft/internal/base';
-import {
-  describeShare,
-  listParts,
-  type PlacementOverview,
-  selectGroups,
-} from 'decoraft/internal/features/placement';
-import { getRootGroup } from 'decoraft/internal/protocol';
-import { createInterruptSignal, formatCount } from '../output.js';
+import { type PlacementOverview, selectGroups } from 'decoraft/internal/features/placement';
+import { formatCount } from '../output.js';
 import { defineClusterCommand } from './cluster-command.js';
 import { withAdmin } from './members.js';
 
 const POLL_MS = 500;
 const NAMED_GROUPS = 10;
-const SEE_SPLIT = 'Run `decoraft status` to see whether the split has begun: a repetition would split again.';
-const NEXT_STEPS = { Unimplemented: 'Start all nodes with the option `groups` or `placement`.' };
-
-export const splitCommand = defineClusterCommand({
-  description:
-    'Moves half of the entities of a group to a new placed group while clients continue, and returns when that ' +
-    'group serves them. Each run splits once more, and groups never merge. After the timeout or Ctrl+C, the ' +
-    'cluster continues by itself.',
-  define: (command) =>
-    command.argument(
-      '<name>',
-      '`main`, a placed group, or the name of its entities: halves its largest part. `rooms--2` halves that part.',
-    ),
-  nextSteps: {
-    ...NEXT_STEPS,
-    Cancelled: SEE_SPLIT,
-    DeadlineExceeded: SEE_SPLIT,
-    Indeterminate: SEE_SPLIT,
-    Unavailable: SEE_SPLIT,
-  },
-  run: withAdmin(async (admin, { positionals: [name = ''], report, terminal, timeoutMs }) => {
-    const created = await openPlacement(admin).startSplit(name);
-    const signal = createInterruptSignal(terminal);
-    const endMs = systemClock.monotonicMs() + timeoutMs;
-    const what = `${created.join(' and ')} to receive the entities`;
-    terminal.printError(`Waiting for ${what}.`);
-    for (; !signal.aborted; await sleep(systemClock, POLL_MS, signal)) {
-      const { groups } = await openPlacement(admin).overview();
-      const done = groups.filter((group) => created.includes(group.name) && group.split?.isDone);
-      if (done.length === created.length) {
-        const { parent } = done[0]!.split!;
-        const parts = listParts(groups, getRootGroup(parent));
-        const lines = parts.map((part) => `${part} holds ${describeShare(groups, part)} of the keys.`);
-        return report({ split: parent, created }, lines);
-      }
-      if (systemClock.monotonicMs() >= endMs)
-        throw new DecoraftError('DeadlineExceeded', `timed out waiting for ${what}; the split continues`);
-    }
-    throw new DecoraftError('Cancelled', `stopped waiting for ${what}; the split continues`);
-  }),
-});
+export const NEXT_STEPS = { Unimplemented: 'Start all nodes with the option `groups` or `placement`.' };
 
 export const drainCommand = defineClusterCommand({
   description:
