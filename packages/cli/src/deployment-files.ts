@@ -1,23 +1,18 @@
 import { readFileSync } from 'node:fs';
+import { describeHosts, type SystemdHosts } from './systemd-hosts.js';
 
 /** Flags of `decoraft init`. */
 export const PLATFORMS = ['docker', 'kubernetes', 'systemd'] as const;
 export type Platform = (typeof PLATFORMS)[number];
 
-const IMAGE = { Dockerfile: 'image/Dockerfile', '.dockerignore': 'image/_dockerignore' };
-
-/** Paths in `deployments/`, by the path in the project. */
-const FILES: Readonly<Record<Platform, Readonly<Record<string, string>>>> = {
-  docker: { ...IMAGE, 'compose.yaml': 'docker/compose.yaml' },
-  kubernetes: { ...IMAGE, 'kubernetes.yaml': 'kubernetes/kubernetes.yaml' },
-  systemd: { '{{service}}.service': 'systemd/_unit.service' },
-};
-
 /** Leaves room for the suffixes that Kubernetes adds to a name of at most 63 characters. */
 const MAX_SERVICE_CHARACTERS = 40;
 
-/** Marks the lines of a template that only a project with a web server needs. */
-const WEB_LINE = /^#web (.*\r?\n)/gm;
+/**
+ * Some lines of a template begin with conditions. `#web` needs a project with a web server. `#first` is for the unit of
+ * a host's first node, `#further` for that of its other nodes, and `#several` needs such nodes.
+ */
+const CONDITIONAL_LINE = /^((?:#(?:web|first|further|several)\b ?)+)(.*\r?\n)/gm;
 
 /**
  * Returns the files that deploy a package, by path.
@@ -28,12 +23,37 @@ export function readDeploymentFiles(
   platforms: readonly Platform[],
   packageName: string,
   servesPage: boolean,
+  hosts: SystemdHosts = {},
 ): ReadonlyMap<string, string> {
-  const fill = (text: string): string =>
-    text.replaceAll(WEB_LINE, servesPage ? '$1' : '').replaceAll('{{service}}', toServiceName(packageName));
-  const files = platforms.flatMap((platform) => Object.entries(FILES[platform]));
-  if (servesPage && platforms.includes('docker')) files.push(['Caddyfile', 'docker/Caddyfile']);
-  return new Map(files.map(([path, template]) => [fill(path), fill(read(template))]));
+  const service = toServiceName(packageName);
+  const values: Readonly<Record<string, string>> = { service, ...describeHosts(service, hosts) };
+  const hasSeveral = values['instances'] !== '';
+  const files = new Map<string, string>();
+  const add = (path: string, template: string, unit?: 'first' | 'further'): void => {
+    const met = [servesPage && 'web', hasSeveral && 'several', unit];
+    const text = read(template).replaceAll(CONDITIONAL_LINE, (_, conditions: string, line: string) =>
+      conditions.match(/\w+/g)!.every((condition) => met.includes(condition)) ? line : '',
+    );
+    files.set(
+      path,
+      text.replaceAll(/\{\{(\w+)\}\}/g, (_, name: string) => values[name]!),
+    );
+  };
+  if (platforms.includes('docker') || platforms.includes('kubernetes')) {
+    add('Dockerfile', 'image/Dockerfile');
+    add('.dockerignore', 'image/_dockerignore');
+  }
+  if (platforms.includes('docker')) {
+    add('compose.yaml', 'docker/compose.yaml');
+    if (servesPage) add('Caddyfile', 'docker/Caddyfile');
+  }
+  if (platforms.includes('kubernetes')) add('kubernetes.yaml', 'kubernetes/kubernetes.yaml');
+  if (platforms.includes('systemd')) {
+    add(`${service}.service`, 'systemd/_unit.service', 'first');
+    if (hasSeveral) add(`${service}@.service`, 'systemd/_unit.service', 'further');
+    if (servesPage) add(`${service}.caddy`, 'systemd/_proxy.caddy');
+  }
+  return files;
 }
 
 function read(path: string): string {

@@ -6,11 +6,12 @@ import { basename, dirname, join, normalize, relative } from 'pathe';
 import { fileURLToPath } from 'node:url';
 import { type Platform, PLATFORMS, readDeploymentFiles } from './deployment-files.js';
 import { write } from './generate.js';
-import { type CliCommand, EXIT, type ExitCode, type Terminal } from './command.js';
+import { type CliCommand, EXIT, type ExitCode, type Terminal, UsageError } from './command.js';
 import { resolveArgument } from './paths.js';
 import { findImageProblem, isUnused, mergeManifests, readProjectManifest } from './project-manifest.js';
+import { parseHosts, parseNodesPerHost, type SystemdHosts } from './systemd-hosts.js';
 
-interface InitOptions extends Partial<Record<Platform, true>> {
+interface InitOptions extends Partial<Record<Platform, true>>, SystemdHosts {
   readonly name?: string;
   readonly react?: true;
 }
@@ -41,7 +42,17 @@ export const initCommand: CliCommand<InitOptions> = {
         '--kubernetes',
         'Add a Dockerfile, and kubernetes.yaml with a StatefulSet, services and a disruption budget.',
       )
-      .option('--systemd', 'Add a service unit.'),
+      .option('--systemd', 'Add a service unit, and for a page the configuration of a proxy.')
+      .option(
+        '--hosts <name=address,…>',
+        'With --systemd: the output of `hostname` on each host, and its address.',
+        parseHosts,
+      )
+      .option(
+        '--nodes-per-host <count>',
+        'With --systemd: one node uses one core. Default: 1.',
+        parseNodesPerHost,
+      ),
   run,
 };
 
@@ -53,8 +64,18 @@ async function run(
   const directory = resolveArgument(terminal.cwd, given);
   const { name = getPackageName(basename(directory)), react: isReact = false } = options;
   const platforms = PLATFORMS.filter((platform) => options[platform]);
+  const hasHosts = (options.hosts ?? options.nodesPerHost) !== undefined;
+  if (hasHosts && !options.systemd)
+    throw new UsageError(
+      '--hosts and --nodes-per-host need --systemd; in kubernetes.yaml, set replicas instead',
+    );
   const servesPage = isReact || existsSync(join(directory, 'src/server/web.ts'));
-  const deployment = readDeploymentFiles(platforms, name, servesPage);
+  const deployment = readDeploymentFiles(platforms, name, servesPage, options);
+  if (
+    hasHosts &&
+    reportOutdated(readDeploymentFiles(['systemd'], name, servesPage, options), directory, terminal)
+  )
+    return EXIT.failed;
   const manifest = readProjectManifest(directory);
   const imageProblem = deployment.has('Dockerfile') ? findImageProblem(manifest, directory) : undefined;
   if (imageProblem !== undefined) {
@@ -96,6 +117,21 @@ async function run(
   if (deployment.size > 0)
     terminal.print('  npm run release     keeps the code; run it before each deployment');
   return EXIT.done;
+}
+
+/** To keep such a file would ignore the given hosts, and to replace it could lose the user's changes. */
+function reportOutdated(files: ReadonlyMap<string, string>, directory: string, terminal: Terminal): boolean {
+  const outdated = [...files].filter(([name, text]) => {
+    const path = join(directory, name);
+    return existsSync(path) && readFileSync(path, 'utf8') !== text;
+  });
+  if (outdated.length === 0) return false;
+  for (const [name] of outdated)
+    terminal.printError(`${toRelative(terminal, join(directory, name))}: already exists with other content`);
+  terminal.printError(
+    'Nothing was written. Move your own variables to the file that EnvironmentFile names, delete these files, and repeat the command.',
+  );
+  return true;
 }
 
 function writeMissing(files: ReadonlyMap<string, string>, directory: string, terminal: Terminal): void {

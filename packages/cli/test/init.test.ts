@@ -1,7 +1,9 @@
+import { findListedAddress, parsePeers } from 'decoraft/internal/server';
 import { existsSync, statSync, symlinkSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import { parse, parseAllDocuments } from 'yaml';
-import { readUnit } from '../../../test/rigs/drills/systemd-unit.js';
+import { resolvePlacement } from '../../decoraft/src/node/environment.js';
+import { readHost, readUnit } from '../../../test/rigs/drills/systemd-unit.js';
 import { Workspace } from './command.js';
 
 const EXPECTED_FILES = [
@@ -17,6 +19,12 @@ const EXPECTED_FILES = [
   'src',
   'tsconfig.json',
 ];
+
+/** Returns the ID and the address that a node derives from its variables. */
+function resolveNode(variables: Readonly<Record<string, string>>, hostName: string) {
+  const { id, peers } = resolvePlacement({}, { variables, hostName, listAddresses: () => [] });
+  return { id, address: findListedAddress(parsePeers(peers), id)! };
+}
 
 describe('decoraft init', () => {
   test('creates a project with a generated client, and prints the next steps', async () => {
@@ -153,7 +161,11 @@ describe('decoraft init', () => {
       expect(Object.hasOwn(service ?? {}, 'build')).toBe(number === 1);
       expect(service).toMatchObject({
         image: expect.stringMatching(/-node$/),
-        environment: { DECORAFT_ADVERTISE: `node-${number}:2100`, DECORAFT_PEERS: 'nodes:2100?expect=3' },
+        environment: {
+          DECORAFT_ADVERTISE: `node-${number}:2100`,
+          DECORAFT_PEERS: 'nodes:2100?expect=3',
+          DECORAFT_ZONE: 'docker-host',
+        },
         networks: { default: { aliases: ['nodes'] } },
         volumes: [`data-${number}:/data`],
       });
@@ -169,6 +181,12 @@ describe('decoraft init', () => {
     expect(set).toMatchObject({
       spec: { replicas: 3, serviceName: 'shop-peers', podManagementPolicy: 'Parallel' },
     });
+    expect(set).toHaveProperty(
+      'spec.template.spec.containers.0.env',
+      expect.arrayContaining([
+        { name: 'DECORAFT_ZONE', valueFrom: { fieldRef: { fieldPath: 'spec.nodeName' } } },
+      ]),
+    );
     expect(peers).toMatchObject({
       metadata: { name: 'shop-peers' },
       spec: { clusterIP: 'None', publishNotReadyAddresses: true },
@@ -182,6 +200,54 @@ describe('decoraft init', () => {
     const { variables, volumePath } = unit.describe(0, []);
     expect(unit.replicas).toBe(3);
     expect(variables).toMatchObject({ DECORAFT_DATA: `${volumePath}/decoraft`, NODE_ENV: 'production' });
+  });
+
+  const HOSTS = ['--systemd', '--name', 'shop', '--hosts', 'a=10.0.0.1,b=db.internal,c=[fd00::3]'];
+
+  test('gives each node of a host its own ID, ports and directory, and lists all in the proxy', async () => {
+    const workspace = new Workspace({ 'package.json': '{}', 'src/server/web.ts': '' });
+    await workspace.run('init', ...HOSTS, '--nodes-per-host', '12');
+    const ids: string[] = [];
+    const upstreams: string[] = [];
+    for (const hostName of ['a', 'b', 'c']) {
+      const nodes = readHost(workspace.path('shop.service'), hostName);
+      for (const { variables, volumePath } of nodes) {
+        const { address, id } = resolveNode(variables, hostName);
+        ids.push(id);
+        upstreams.push(address.replace(/\d+$/, variables['PORT'] ?? '3000'));
+        expect(variables['DECORAFT_DATA']).toBe(`${volumePath}/decoraft`);
+        expect(variables['DECORAFT_PEERS']).toBe(nodes[0]!.variables['DECORAFT_PEERS']);
+      }
+      expect(new Set(nodes.map(({ volumePath }) => volumePath)).size).toBe(12);
+      // The node of a deployment with one node per host.
+      expect([ids.at(-12), nodes[0]!.volumePath]).toEqual([hostName, '/var/lib/shop']);
+    }
+    expect(workspace.read('shop.service').match(/[\w-]+(?==[^=,]+:21\d\d)/g)).toEqual(ids);
+    expect(workspace.read('shop.caddy').match(/\S+:30\d\d/g)).toEqual(upstreams);
+    expect(new Set(upstreams).size).toBe(36);
+  });
+
+  test('neither keeps nor replaces a unit with other hosts', async () => {
+    const workspace = new Workspace({ 'package.json': '{}' });
+    await workspace.run('init', ...HOSTS);
+    const unit = workspace.read('shop.service');
+    expect((await workspace.run('init', ...HOSTS)).code).toBe(0);
+    const { code, errors } = await workspace.run('init', ...HOSTS, '--nodes-per-host', '2');
+    expect([code, errors]).toEqual([1, expect.stringContaining('shop.service: already exists')]);
+    expect([workspace.read('shop.service'), workspace.has('shop@.service')]).toEqual([unit, false]);
+  });
+
+  test.each([
+    ['--systemd --hosts a=10.0.0.1:2100', 'without a port'],
+    ['--systemd --hosts %H=10.0.0.1', "'%H=10.0.0.1' must be"],
+    ['--systemd --hosts a=10.0.0.1,b=10.0.0.1', 'same address'],
+    ['--systemd --hosts a=10.0.0.1,a-01=10.0.0.2 --nodes-per-host 2', 'a-01 twice'],
+    ['--systemd --nodes-per-host 101', 'from 1 to 100'],
+    ['--kubernetes --nodes-per-host 2', 'need --systemd'],
+  ])('rejects %s', async (line, message) => {
+    const workspace = new Workspace();
+    const { code, errors } = await workspace.run('init', ...line.split(' '));
+    expect([code, errors, workspace.list()]).toEqual([2, expect.stringContaining(message), []]);
   });
 
   test('deploys a page only for a project with the web server of the React starter', async () => {

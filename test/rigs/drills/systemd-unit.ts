@@ -1,5 +1,6 @@
 /** Reads the command and the variables from the unit file of `decoraft init`. No test runs systemd itself. */
 import { readFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
 import type { Instance } from './namespaces.js';
 
 export interface Unit {
@@ -8,22 +9,43 @@ export interface Unit {
   describe(ordinal: number, addresses: readonly string[]): Instance;
 }
 
-export function readUnit(path: string, secret: string): Unit {
-  const lines = readFileSync(path, 'utf8').split('\n');
+type Service = Pick<Instance, 'command' | 'variables' | 'volumePath'> & { readonly wants: readonly string[] };
+
+function readService(path: string, hostName: string, instance = ''): Service {
+  const lines = readFileSync(path, 'utf8').replaceAll('%H', hostName).replaceAll('%i', instance).split('\n');
   const findValues = (key: string): readonly string[] =>
     lines.filter((line) => line.startsWith(`${key}=`)).map((line) => line.slice(key.length + 1));
-  const variables = Object.fromEntries(
-    findValues('Environment').map((line) => line.split(/=(.*)/, 2) as [string, string]),
-  );
+  return {
+    command: findValues('ExecStart').join().split(' '),
+    variables: Object.fromEntries(
+      findValues('Environment').map((line) => line.split(/=(.*)/, 2) as [string, string]),
+    ),
+    volumePath: `/var/lib/${findValues('StateDirectory').join()}`,
+    wants: findValues('Wants').flatMap((line) => line.split(' ')),
+  };
+}
+
+/** Returns all nodes that a start of this unit runs on a host, the unit's own first. */
+export function readHost(path: string, hostName: string): readonly Service[] {
+  const first = readService(path, hostName);
+  const further = first.wants.flatMap((unit) => {
+    const [, prefix, instance] = /^(.+@)(.+)\.service$/.exec(unit) ?? [];
+    return prefix ? readService(join(dirname(path), `${prefix}.service`), hostName, instance) : [];
+  });
+  return [first, ...further];
+}
+
+export function readUnit(path: string, secret: string): Unit {
+  const { command, variables, volumePath } = readService(path, '');
   const peers = variables['DECORAFT_PEERS']?.split(',') ?? [];
   const enter = (address: string, at: number): string =>
     (peers[at] ?? `node-${at + 1}=:2100`).replace(/=.*:/, `=${address}:`);
   const describe = (ordinal: number, addresses: readonly string[]): Instance => ({
     hostName: `node-${ordinal + 1}`,
     names: [`node-${ordinal + 1}`],
-    command: findValues('ExecStart').join().split(' '),
+    command,
     variables: { ...variables, DECORAFT_PEERS: addresses.map(enter).join(), DECORAFT_SECRET: secret },
-    volumePath: `/var/lib/${findValues('StateDirectory').join()}`,
+    volumePath,
   });
   return { replicas: peers.length, describe };
 }
