@@ -21,7 +21,7 @@ class Hosts {
   }
 
   /** Starts or restarts nodes. The peers are all nodes that then run. */
-  async start(ids: readonly string[], getZone: (id: string) => string | undefined = getHost): Promise<void> {
+  async launch(ids: readonly string[], getZone: (id: string) => string | undefined = getHost): Promise<void> {
     const { cluster } = this;
     const all = new Set([...cluster.nodes.keys(), ...ids]);
     const peers = Object.fromEntries([...all].map((id) => [id, cluster.address(id)]));
@@ -30,7 +30,12 @@ class Hosts {
       const machines = { counters: entities(Counter) };
       await cluster.startNode(id, { peers, machines, placement: { zone: getZone(id) } });
     }
-    await cluster.pass(5_000, 50);
+  }
+
+  /** Like {@link launch}, but also lets the cluster choose its voters and move its groups. */
+  async start(ids: readonly string[], getZone?: (id: string) => string | undefined): Promise<void> {
+    await this.launch(ids, getZone);
+    await this.cluster.pass(5_000, 50);
   }
 
   split(): Promise<readonly string[]> {
@@ -84,6 +89,22 @@ it('a cluster that has grown host by host, and was split, survives the loss of a
   await hosts.split();
   expect(await hosts.listProblems()).toEqual([]);
   await hosts.expectSurvival('a');
+});
+
+it('no host has half of the votes while a new cluster of twelve nodes reduces them to five', async () => {
+  const hosts = new Hosts();
+  const ids = ['a', 'b', 'c'].flatMap((host) => [1, 2, 3, 4].map((at) => `${host}${at}`));
+  await hosts.launch(ids);
+  const raft = hosts.cluster.node('a1');
+  const steps: string[] = [];
+  raft.on('membersChanged', () => {
+    const voters = raft.members.filter(({ role }) => role !== 'learner').map(({ id }) => getHost(id));
+    const largest = Math.max(...voters.map((host) => voters.filter((other) => other === host).length));
+    steps.push(`${largest} of ${voters.length}`);
+  });
+  await hosts.cluster.pass(5_000, 50);
+  const expected = ['4 of 11', '4 of 10', '3 of 9', '3 of 8', '3 of 7', '2 of 6', '2 of 5'];
+  expect([...new Set(steps)].slice(-expected.length)).toEqual(expected);
 });
 
 it('parts that were placed without zones are reported, and move when all nodes have a zone', async () => {

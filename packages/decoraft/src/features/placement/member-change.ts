@@ -22,6 +22,8 @@ export interface MemberChangeInput {
   readonly target: readonly string[];
   /** The node that should lead, if it matters. */
   readonly preferred?: string | undefined;
+  /** The voter outside of `target` that should lose its vote first, if all work. */
+  readonly firstOutgoing?: string | undefined;
   /** Whether other members stay as learners. */
   readonly keepsLearners?: boolean;
 }
@@ -52,11 +54,14 @@ function changeVoters(
   voters: readonly MemberState[],
   isComplete: boolean,
 ): MemberChange {
-  const { leader, members, target } = input;
+  const { firstOutgoing, leader, members, target } = input;
   const incoming = members.find(({ id, isReady, isVoter }) => !isVoter && isReady && target.includes(id));
   if (!incoming && !isComplete) return { kind: 'wait' };
   const surplus = voters.length < target.length ? [] : voters.filter(({ id }) => !target.includes(id));
-  const outgoing = surplus.find(({ isReady }) => !isReady) ?? surplus.find(({ id }) => id !== leader);
+  const outgoing =
+    surplus.find(({ isReady }) => !isReady) ??
+    surplus.find(({ id }) => id === firstOutgoing && id !== leader) ??
+    surplus.find(({ id }) => id !== leader);
   if (!outgoing && surplus.length > 0) {
     // The leader itself must go.
     const to = target.find((node) => voters.some(({ id, isReady }) => id === node && isReady));

@@ -70,6 +70,18 @@ export function chooseVoters(nodes: readonly PlannedNode[], voters: readonly str
   return (survivesZones(first) && !survivesZones(chosen) ? first : chosen).map(({ id }) => id);
 }
 
+/**
+ * Returns the candidate that should lose its vote next: one from the zone with the most voters. A new cluster begins
+ * with all nodes as voters, and any other order could leave a majority in one zone on the way to five.
+ */
+export function chooseOutgoing(
+  voters: readonly PlannedNode[],
+  candidates: readonly string[],
+): string | undefined {
+  const nodes = voters.filter(({ id }) => candidates.includes(id));
+  return findCheapest(nodes, (node) => [-countNeighbours(node, voters)])?.id;
+}
+
 /** Whether a majority remains after the loss of any one zone. */
 function survivesZones(voters: readonly PlannedNode[]): boolean {
   return voters.every((voter) => 2 * (countNeighbours(voter, voters) + 1) < voters.length);
@@ -164,7 +176,14 @@ class Draft {
       const others = living.filter((host) => !hosts.includes(host));
       hosts.push(findCheapest(others, getCosts)!);
     }
-    if (hosts.length > 0) this.#set(group, hosts);
+    // A leader does the most work, and its failure causes an election, so the zones take turns.
+    const leader = findCheapest(hosts, (host) => [isOpen(host) ? 0 : 1, this.#countLeaders(host.zone)]);
+    if (leader) this.#set(group, [leader, ...hosts.filter((host) => host !== leader)]);
+  }
+
+  #countLeaders(zone: string): number {
+    const hosts = [...this.#hosts.values()].filter((host) => zone !== '' && host.zone === zone);
+    return hosts.reduce((sum, { leaders }) => sum + leaders, 0);
   }
 
   /** Replaces one dead or draining node, or corrects the number of replicas by one. */

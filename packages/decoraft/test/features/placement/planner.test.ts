@@ -195,6 +195,11 @@ describe('with several nodes on a host, the planner', () => {
     for (const { nodes } of converge(all, groups).groups) expect(new Set(listHosts(nodes)).size).toBe(3);
   });
 
+  it('lets each host lead its share of the groups', () => {
+    const { groups } = converge(onHosts('a1 a2 a3 b1 b2 b3 c1 c2 c3'), createGroups(3));
+    expect(listHosts(groups.map(({ nodes }) => nodes[0]!))).toBe('abc');
+  });
+
   it('moves no replica to a node whose zone is still unknown', () => {
     const groups = [0, 1].map((at) => createGroup(`g${at}`, ['a1', 'b1', 'c1']));
     const nodes = [...onHosts('a1 b1 c1'), ...onHosts('c2', { zone: '' })];

@@ -1,7 +1,7 @@
 import { getErrorMessage, type Logger, ThrottledLogger } from '../../../toolkit/base/index.js';
 import type { HostPorts, RaftNode } from '../../../toolkit/host/index.js';
 import type { GroupMember } from '../../../toolkit/protocol/index.js';
-import { chooseVoters, plan, type PlannedNode } from '../planner.js';
+import { chooseOutgoing, chooseVoters, plan, type PlannedNode } from '../planner.js';
 import { type GroupPlacement, isMoving, PLACEMENT_NAME } from '../records.js';
 import type { ClusterView, TableCopy } from './cluster-view.js';
 import type { Declarations } from './declarations.js';
@@ -167,11 +167,11 @@ export class Coordinator {
 
   async #changeVoters(node: RaftNode, nodes: readonly PlannedNode[]): Promise<void> {
     const { main } = this.#options.view;
-    const others = main.members.filter(({ id, role }) => role === 'voter' && id !== main.id);
-    const goal = {
-      target: chooseVoters(nodes, [main.id, ...others.map(({ id }) => id)]),
-      keepsLearners: true,
-    };
+    const others = main.members.flatMap(({ id, role }) => (role === 'voter' && id !== main.id ? id : []));
+    const target = chooseVoters(nodes, [main.id, ...others]);
+    const voters = nodes.filter(({ id }) => id === main.id || others.includes(id));
+    const surplus = others.filter((id) => !target.includes(id));
+    const goal = { target, firstOutgoing: chooseOutgoing(voters, surplus), keepsLearners: true };
     const { kind } = guessNextChange(node, this.#ports, goal);
     if (kind !== 'done' && kind !== 'wait')
       await makeNextChange(node, goal, await findReadyMembers(node, this.#ports));
