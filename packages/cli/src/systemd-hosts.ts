@@ -27,6 +27,8 @@ const MAX_NODES_PER_HOST = 100;
 /** Admits no character with a meaning in a unit or a Caddyfile. */
 const HOST = /^([\w.-]+)=([\w.-]+|\[[\da-f:]+\])$/i;
 
+const toInstance = (at: number): string => String(at).padStart(2, '0');
+
 export function parseHosts(list: string): readonly Host[] {
   return list.split(',').map((item) => {
     const [, name, address] = HOST.exec(item.trim()) ?? [];
@@ -54,9 +56,6 @@ export function describeHosts(
   { hosts = EXAMPLE_HOSTS, nodesPerHost = 1 }: SystemdHosts,
 ): Readonly<Record<'instances' | 'peers' | 'upstreams', string>> {
   const numbers = Array.from({ length: nodesPerHost }, (_, at) => at);
-  const toInstance = (at: number): string => String(at).padStart(2, '0');
-  const toPeer = ({ address, name }: Host, at: number): string =>
-    `${at === 0 ? name : `${name}-${toInstance(at)}`}=${address}:${FIRST_NODE_PORT + at}`;
   const peers = hosts.flatMap((host) => numbers.map((at) => toPeer(host, at))).join();
   try {
     parsePeers(peers);
@@ -67,4 +66,9 @@ export function describeHosts(
   const toUpstreams = ({ address }: Host): string =>
     `to ${numbers.map((at) => `${address}:${FIRST_WEB_PORT + at}`).join(' ')}`;
   return { peers, instances: units.join(' '), upstreams: hosts.map(toUpstreams).join('\n\t') };
+}
+
+function toPeer({ address, name }: Host, at: number): string {
+  const id = at === 0 ? name : `${name}-${toInstance(at)}`;
+  return `${id}=${address}:${FIRST_NODE_PORT + at}`;
 }
