@@ -73,8 +73,8 @@ export const VERIFICATION: readonly Mutation[] = [
   {
     name: 'healing: a disputed state is copied',
     file: `${SOURCES}/toolkit/host/verification/copy-guard.ts`,
-    find: 'if (dispute)',
-    replace: 'if (dispute && false)',
+    find: 'dispute.index !== this.#keptIndex',
+    replace: 'false',
     test: damageTest,
   },
   {

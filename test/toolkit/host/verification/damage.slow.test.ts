@@ -319,6 +319,56 @@ describe('without a majority', () => {
     await expectHealed(POSTED, ['a']);
   });
 
+  it('an operator cannot keep the state of a lagging member', async () => {
+    const index = await startDispute(0);
+    await cluster.startNode('c');
+    await cluster.pass(500);
+    await expect(administer((admin) => admin.acceptState(index, 'c'))).rejects.toThrow('c lags behind');
+    await administer((admin) => admin.acceptState(index, 'b'));
+    await expectHealed(POSTED, ['a']);
+  });
+
+  // The decision is an entry, the lagging member needs a snapshot to store it, and the dispute forbids snapshots.
+  describe('an operator decides although the quorum needs a lagging member', () => {
+    it.each([
+      { state: 'is intact', isRead: false },
+      { state: 'has diverged from the damaged leader', isRead: true },
+    ])('if the remaining node $state', async ({ isRead }) => {
+      const index = await startDispute(0);
+      await cluster.during(getNode('b').snapshots.renew());
+      if (isRead) await pin();
+      await cluster.pass(500);
+      await cluster.stopNode('a');
+      await cluster.startNode('c');
+      await cluster.pass(3_000, 25);
+      expect(show('c')).toBe(POSTED);
+      expect(getNode('c').replica.appliedIndex).toBeLessThan(index);
+      await administer((admin) => admin.acceptState(index, 'b'));
+      await pin();
+      await cluster.startNode('a');
+      await cluster.until('a has the kept state', () => show('a') === PINNED);
+      await expectHealed(PINNED, ['a']);
+    });
+
+    it('if the damaged node leads five voters', async () => {
+      await start('a single machine', {}, 0);
+      for (const id of ['d', 'e']) await cluster.joinNode(id);
+      await cluster.until('all vote', () => getNode('a').voters.length === 5);
+      await cluster.pass(500);
+      for (const id of ['c', 'e']) await cluster.stopNode(id);
+      damage('a');
+      await compare();
+      const { index } = await untilDisputed();
+      await cluster.pass(500);
+      await cluster.during(getNode('b').snapshots.renew());
+      await cluster.startNode('c');
+      await cluster.stopNode('d');
+      await administer((admin) => admin.acceptState(index, 'b'));
+      await pin();
+      await expectHealed(PINNED, ['a']);
+    });
+  });
+
   it('an operator chooses among three different states', async () => {
     await start();
     damage('b');

@@ -24,10 +24,19 @@ export async function acceptState(
 ): Promise<void> {
   const node = getStartedNode(host);
   const { verification } = node;
-  assertElected(node);
+  // A dispute may keep a new leader from committing its first entry.
+  if (!node.isElected || !verification.dispute) assertElected(node);
   const candidates = await survey(host, node);
-  assertElected(node);
+  const voters = candidates.filter(({ id }) =>
+    node.status().configuration.voters.some((voter) => voter === id),
+  );
   const isDisputed = verification.dispute?.index === index;
+  if (isDisputed && node.isElected) {
+    await ensureQuorum(node, voters, findNamed(voters, keep));
+    // An entry that was waiting for the quorum has decided the dispute.
+    if (verification.dispute?.index !== index) return;
+  }
+  assertElected(node);
   if (!isDisputed && !candidates.some(({ divergence }) => divergence?.index === index)) {
     const problem = `no node has diverged at entry ${index}`;
     throw new DecoraftError('NotFound', `${problem}; \`decoraft status\` shows what the group waits for`);
@@ -35,16 +44,10 @@ export async function acceptState(
   // The request may be a repeated one, or a member has just provided the acknowledged state.
   if (node.fetcher.isRestoring || !(verification.hasDiverged || isDisputed)) return;
 
-  const voters = candidates.filter(({ id }) =>
-    node.status().configuration.voters.some((voter) => voter === id),
-  );
   const kept =
     keep === undefined && !verification.dispute ? findLongestRight(voters) : findNamed(voters, keep);
-  if (verification.hasDiverged && kept !== node.id) {
-    // Only a leader can run calls first. The client repeats its request there.
-    await node.leadership.transfer(kept, { allowsSick: true });
-    throw createNotLeaderError(node);
-  }
+  // Only a leader can run calls first.
+  if (verification.hasDiverged && kept !== node.id) await redirect(node, kept);
   host.ports.logger.log('warn', `an operator has accepted the state of ${getNodeName(kept)}`, {
     index,
     principal,
@@ -55,6 +58,31 @@ export async function acceptState(
 
 function assertElected(node: RaftNode): void {
   if (!node.isElected || !node.containment.hasReadInherited) throw createNotLeaderError(node);
+}
+
+/** Makes another voter the leader. The client repeats its request there. */
+async function redirect(node: RaftNode, to: string): Promise<never> {
+  await node.leadership.transfer(to, { allowsSick: true });
+  throw createNotLeaderError(node);
+}
+
+/**
+ * The decision of a dispute is an entry, so it needs a quorum. But a voter that lags behind the leader's log stores no
+ * entries until it has a snapshot, which the dispute forbids. If the quorum needs such a voter, it copies the kept state.
+ */
+async function ensureQuorum(node: RaftNode, voters: readonly Candidate[], kept: string): Promise<void> {
+  const { containment, copyGuard, verification } = node;
+  const { firstIndex, progress } = node.status();
+  const isLagging = (id: string): boolean =>
+    progress.some((peer) => peer.id === id && (peer.state === 'snapshot' || peer.next < firstIndex));
+  if (isLagging(kept)) {
+    const problem = `${getNodeName(kept)} lags behind the log of the leader, so it cannot provide the state`;
+    throw new DecoraftError('InvalidArgument', `${problem}; name another node with --keep`);
+  }
+  if (2 * voters.filter(({ id }) => !isLagging(id)).length > node.voters.length) return;
+  if (kept !== node.id) await redirect(node, kept);
+  copyGuard.keepOwnState();
+  while (node.isElected && !containment.hasReadInherited) await verification.whenProgressed();
 }
 
 /** Lists this node first. */

@@ -30,6 +30,8 @@ export class CopyGuard {
   readonly #options: CopyGuardOptions;
   /** The last snapshot of {@link saveCompared}. */
   #savedIndex = 0;
+  /** The index of the dispute of {@link keepOwnState}. */
+  #keptIndex: number | undefined;
 
   constructor(options: CopyGuardOptions) {
     this.#options = options;
@@ -49,6 +51,11 @@ export class CopyGuard {
   async saveCompared(save: () => Promise<number>): Promise<void> {
     await this.#compare(this.#options.node.replica.appliedIndex, undefined);
     this.#savedIndex = await save();
+  }
+
+  /** Allows copies during the current dispute, because an operator has chosen the state of this node. */
+  keepOwnState(): void {
+    this.#keptIndex = this.#options.verification.dispute?.index;
   }
 
   #isCompared(index: number, recipient: string | undefined): boolean {
@@ -108,7 +115,7 @@ export class CopyGuard {
     const { dispute, rejectedIndex } = verification;
     if (index < rejectedIndex)
       throw createRefusal('Unavailable', `the state of ${node.id} is damaged; retry`, { hasDiverged: true });
-    if (dispute)
+    if (dispute && dispute.index !== this.#keptIndex)
       throw createRefusal(
         'Unavailable',
         `no state is copied, because ${dispute.description}; run \`decoraft status\``,
