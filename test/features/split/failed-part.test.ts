@@ -16,7 +16,7 @@ it('a part of main whose disk fails calls onFatal of the node, as main did befor
   const room = getRooms(await cluster.connect())
     .get(MOVES)
     .with({ timeoutMs: 500 });
-  vi.spyOn(cluster.node('a', 'main--3').log!, 'append').mockRejectedValue(
+  vi.spyOn(cluster.node('a', 'main--2').log!, 'append').mockRejectedValue(
     new DecoraftError('DiskFailed', 'EIO'),
   );
   await cluster.during(room.post('lost').catch(() => undefined));

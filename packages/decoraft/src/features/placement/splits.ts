@@ -53,8 +53,9 @@ export function chooseParent(groups: Groups, name: string): string {
 }
 
 /**
- * Returns the groups that halve the slots of `parent`. Every node runs `main`, so it keeps no slots: its
- * first child receives them all, and passes half of them on.
+ * Returns the children that halve the slots of `parent`, in the order in which they must receive them. Every node runs
+ * `main`, so it keeps no slots. Both halves go to children of its own, so that neither part needs the other. The upper
+ * half goes first, because a group can only give away the end of its range.
  *
  * @param index The current index of the parent's log.
  * @throws DecoraftError `InvalidArgument`
@@ -75,11 +76,10 @@ export function planSplit(
     throw refuse(`${root} has reached the limit of ${MAX_SPLIT_PARTS} groups`);
   if (to - from < 2) throw refuse('it holds fewer than two slots; split another group');
   const middle = (from + to) / 2;
-  const starts = parent === DEFAULT_GROUP ? [from, middle] : [middle];
-  const getName = (at: number): string => (at < 0 ? parent : `${root}--${parts.length + 1 + at}`);
+  const halves = [{ from: middle, to }, ...(parent === DEFAULT_GROUP ? [{ from, to: middle }] : [])];
   const getIndex = (at: number): number => index + (parts.length + at - parts.indexOf(parent)) * INDEX_JUMP;
-  return starts.map((start, at) => ({
-    name: getName(at),
-    split: { parent: getName(at - 1), from: start, to, index: getIndex(at), isDone: false },
+  return halves.map((slots, at) => ({
+    name: `${root}--${parts.length + 1 + at}`,
+    split: { parent, ...slots, index: getIndex(at), isDone: false },
   }));
 }

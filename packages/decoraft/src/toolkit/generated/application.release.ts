@@ -6,6 +6,7 @@ import * as external2 from '../state-machine/index.js';
 import { read as release2_665f2fee396d } from '../releases/0002-665f2fee396d.release.js';
 import { read as release6_54bfdf5ccc24 } from '../releases/0006-54bfdf5ccc24.release.js';
 import { read as release7_e641336a13e3 } from '../releases/0007-e641336a13e3.release.js';
+import { read as release8_c21d0d3b89b3 } from '../releases/0008-c21d0d3b89b3.release.js';
 import { read as part_2d1b8a505fd4 } from '../releases/parts/configuration-class.2d1b8a505fd4.release.js';
 import { read as part_4e6293a85e40 } from '../releases/parts/configuration-class.4e6293a85e40.release.js';
 import { read as part_26973b426c1e } from '../releases/parts/configuration-machine-ts.26973b426c1e.release.js';
@@ -23,6 +24,7 @@ import { read as part_7e4f40127aef } from '../releases/parts/member-registry-mac
 import { read as part_a46367720a40 } from '../releases/parts/member-role-ts.a46367720a40.release.js';
 import { read as part_abd27cdb57c2 } from '../releases/parts/membership-state-ts.abd27cdb57c2.release.js';
 import { read as part_cab7a4884f16 } from '../releases/parts/membership-state-ts.cab7a4884f16.release.js';
+import { read as part_5f7ab6814710 } from '../releases/parts/placement-table-class.5f7ab6814710.release.js';
 import { read as part_82ec3dfaca0b } from '../releases/parts/placement-table-class.82ec3dfaca0b.release.js';
 import { read as part_da1cddb77296 } from '../releases/parts/placement-table-class.da1cddb77296.release.js';
 import { read as part_6602f8d418a3 } from '../releases/parts/placement-table-machine-ts.6602f8d418a3.release.js';
@@ -38,12 +40,13 @@ import { read as part_c91b08a02b34 } from '../releases/parts/shard-weights-machi
 import { read as part_d8a310d452f5 } from '../releases/parts/shard-weights-machine-ts.d8a310d452f5.release.js';
 import { read as part_67391bd5c363 } from '../releases/parts/splits-ts.67391bd5c363.release.js';
 import { read as part_6f2fe7a3bd9b } from '../releases/parts/splits-ts.6f2fe7a3bd9b.release.js';
+import { read as part_b99249c482b6 } from '../releases/parts/splits-ts.b99249c482b6.release.js';
 import { Application } from '../state-machine/index.js';
 
 export const application: Application = new Application({
   name: 'decoraft',
-  id: 'e641336a13e3',
-  number: 7,
+  id: 'c21d0d3b89b3',
+  number: 8,
   externals: {
     '../base/index.js': external0,
     '../protocol/index.js': external1,
@@ -53,6 +56,7 @@ export const application: Application = new Application({
     release2_665f2fee396d,
     release6_54bfdf5ccc24,
     release7_e641336a13e3,
+    release8_c21d0d3b89b3,
   ],
   parts: {
     '2d1b8a505fd4': part_2d1b8a505fd4,
@@ -87,5 +91,7 @@ export const application: Application = new Application({
     'a46367720a40': part_a46367720a40,
     '7e4f40127aef': part_7e4f40127aef,
     'c91b08a02b34': part_c91b08a02b34,
+    '5f7ab6814710': part_5f7ab6814710,
+    'b99249c482b6': part_b99249c482b6,
   },
 });

@@ -20,7 +20,7 @@ export const PlacementTable: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   ...application.getFacts('PlacementTable', {
-    id: '8b6ec8000944',
+    id: '503be46e6a53',
     fingerprint: {
       'command assign': 'd10ea9bbd051',
       'command claim': '887f8eeb5cb3',
@@ -28,20 +28,20 @@ export const PlacementTable: typeof Source = defineOperations(Source, TABLE, {
       'command drain': '458d85871d10',
       'command finishSplit': 'b144f0a3dc7d',
       'command settle': '647330f0dc0a',
-      'command split': '4da9bc743b1d',
+      'command split': '909cdd95dc98',
       'command undrain': '00ab438ece59',
       'field changes': '731e8a229f21',
       'field draining': '1820c4e8f66d',
       'field foundings': '8dd1c3c9f35b',
       'field groups': '8dd1c3c9f35b',
       hooks: 'd08928d98354',
-      bundle: '9b35a340e28e',
+      bundle: '9e5b98fa4aac',
     },
   }),
   isBuiltIn: true,
   sources: {
     '../placement-table.machine.ts': '6fd950a3',
-    '../splits.ts': '9e1ed057',
+    '../splits.ts': '7901bf7f',
   },
 });
 export type PlacementTable = Source;

@@ -89,6 +89,7 @@ export class Courier implements Duty {
     if (!split.isReady || machines.activations.semanticsVersion === undefined) return undefined;
     if (unfinishedSplits.some(({ name }) => name === group))
       return async () => (await this.#view.connectToTable()).finishSplit(group);
+    // The table lists the two children of `main` in the order in which they must receive their slots.
     const child = unfinishedSplits.find((other) => other.split.parent === group);
     if (!child || split.findLink(child.name)) return undefined;
     return () => propose(node, { kind: 'split.start', group: child.name, from: child.split.from });
