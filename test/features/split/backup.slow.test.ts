@@ -138,7 +138,8 @@ describe('a backup taken during a split', { tags: 'long' }, () => {
     expect(await checkRestored(workspace.path('lagging'), addresses[0]!, root, keys)).toBe(partCount);
     await expect(restore('skipped', { skip: [`${root}--2`] })).rejects.toThrow(`cannot skip ${root}--2`);
     // A data directory has the placed groups too.
-    const { groups } = await restore('again', { from: workspace.path(`${moments.length - 1}`) });
+    const from = workspace.path(`${moments.length - 1}`);
+    const { groups } = await restore('again', { from, erasures: 'none' });
     expect(groups.filter(({ group }) => group.startsWith(root))).toHaveLength(partCount);
   });
 });
