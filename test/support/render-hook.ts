@@ -18,7 +18,8 @@ export function renderHook<Props, Result>(
 ): RenderedHook<Props, Result> {
   const document = { nodeType: 9, addEventListener: () => undefined };
   const container = { ...document, nodeType: 1, tagName: 'div', ownerDocument: document };
-  const stubWindow = (): void => void vi.stubGlobal('window', { HTMLIFrameElement: Object });
+  const window = Object.assign(new EventTarget(), { HTMLIFrameElement: Object });
+  const stubWindow = (): void => void vi.stubGlobal('window', window);
   stubWindow();
   const root = createRoot(container);
   onTestFinished(async () => {

@@ -1,6 +1,6 @@
 import { type LiveListState, useCommand, useLiveList } from '@decoraft/react';
 import type { StateMachine } from 'decoraft';
-import { type Cluster, createLiveList, type LiveQuery, Secret } from 'decoraft/client';
+import { type Cluster, createLiveList, findCluster, type LiveQuery, Secret } from 'decoraft/client';
 import type { ListPage } from 'decoraft/generated/client';
 import { createDeferred } from 'decoraft/internal/base';
 import { entities } from 'decoraft/server';
@@ -335,6 +335,11 @@ it('a list fails with its query, and recovers with all its pages', async () => {
   expect(list.current).toMatchObject({ items: [], error: { plainMessage: 'the board is locked' } });
   await cluster.during(board.lock(false));
   await expectShown(list, [1, 2, 3]);
+});
+
+it('an index has its connection, so that the hooks notice another user', async () => {
+  const { connection } = await start(() => ({ orders: entities(Order) }));
+  expect(findCluster(OrderClient.entities(connection, 'orders').byStatus)).toBe(connection);
 });
 
 it('a list fails when a filter becomes undefined', async () => {

@@ -22,15 +22,21 @@ import {
   useEffect,
   useInsertionEffect,
   useMemo,
+  useReducer,
   useRef,
   useState,
   useSyncExternalStore,
 } from 'react';
 import { onClusterEvent, onReset } from './cluster-events.js';
+import { type Edit, type EditableRow, type EditOptions, Edits } from './edits.js';
 import { Hold, isServer } from './hold.js';
+import { noteAction, onAction } from './last-action.js';
+import { useLeaveWarning } from './page-guards.js';
 import { joinEvent } from './shared-event.js';
 
 export type { LiveListState } from 'decoraft/generated/client';
+export type { EditableRow, EditOptions } from './edits.js';
+export { confirmLeaving, ignoreRepeats, useLeaveWarning } from './page-guards.js';
 
 type Method<Args extends readonly unknown[], Result> = (...args: Args) => Promise<Result>;
 
@@ -107,6 +113,77 @@ export function useLiveList<Args extends readonly [...unknown[], PageRequest], I
 }
 
 /**
+ * A live list with its unsaved edits. Each method shows its edit at once, and calls `command` after the earlier edits
+ * of that row have succeeded. Its promise resolves with true when the edit is saved, and with false when it is
+ * discarded. It rejects if the cluster refuses the edit. Ignoring it causes no unhandled rejection.
+ */
+export interface EditableList<Item> extends Omit<LiveListState<Item>, 'items' | 'error'> {
+  /** A row with unsaved edits stays, even if the query no longer returns its item. */
+  readonly rows: readonly EditableRow<Item>[];
+  /** The error of the query. Otherwise the last refusal of an edit, until the next action on the page. */
+  readonly error: DecoraftError | undefined;
+  /** Shows a new item at the top, until the query returns it. */
+  readonly add: (item: Item, command: () => Promise<unknown>) => Promise<boolean>;
+  readonly change: (item: Item, changes: Partial<Item>, command: () => Promise<unknown>) => Promise<boolean>;
+  /** Also succeeds if the entity of the command no longer exists. */
+  readonly remove: (item: Item, command: () => Promise<unknown>) => Promise<boolean>;
+}
+
+/**
+ * Like {@link useLiveList}, for a list that the user edits. A row is `pending` until its command has succeeded. If the
+ * cluster refuses the command, as when it throws, the edit is undone. After any other failure, such as a timeout, the
+ * row stays as `failed`. The browser warns before it leaves a page with such rows.
+ *
+ * Unsaved edits outlast a change of `args`, and are hidden while their user is logged out. They end with the
+ * component, and when another user logs in.
+ *
+ * @throws DecoraftError `InvalidArgument` unless `query` is a query of a generated client.
+ * @example
+ * ```ts
+ * const list = useEditableList(team.tasks, [{ limit: 50 }], { getKey: ({ key }) => key, isIdempotent: true });
+ * const finish = (task: Task) => list.change(task, { isDone: true }, () => tasks.get(task.key).setDone(true));
+ * ```
+ */
+export function useEditableList<Args extends readonly [...unknown[], PageRequest], Item>(
+  query: Method<Args, ListPage<Item>>,
+  args: NoInfer<Args>,
+  options: NoInfer<EditOptions<Item>>,
+): EditableList<Item> {
+  const { error, items, ...list } = useLiveList(query, ...args);
+  const [refusal, setRefusal] = useState<DecoraftError>();
+  const [, renderAgain] = useReducer((count: number) => count + 1, 0);
+  const latest = useLatest({ query, args, options });
+  const [edits] = useState(() => {
+    const onSaved = (update: (items: readonly Item[]) => readonly Item[]): void => {
+      const live = getLiveQuery(latest.current.query)(...latest.current.args);
+      live.optimistic(Promise.resolve(), (page) => ({ ...page, items: update(page.items) }));
+    };
+    const getOptions = (): EditOptions<Item> => latest.current.options;
+    return new Edits({ getOptions, onSaved, onRefused: setRefusal, onChanged: renderAgain });
+  });
+  useEffect(() => onAction(() => setRefusal(undefined)), []);
+  useEffect(
+    () =>
+      onReset(query, (reset) => {
+        edits.handleReset(reset);
+        setRefusal(undefined);
+      }),
+    [query, edits],
+  );
+  useLeaveWarning(edits.hasUnsaved);
+  const rows = edits.getRows(items);
+  const submit = (edit: Edit<Item>): Promise<boolean> => edits.submit(edit, rows);
+  return {
+    ...list,
+    rows,
+    error: error ?? refusal,
+    add: (item, command) => submit({ kind: 'add', item, command }),
+    change: (item, changes, command) => submit({ kind: 'change', item, changes, command }),
+    remove: (item, command) => submit({ kind: 'remove', item, command }),
+  };
+}
+
+/**
  * Shows a changed copy of a live query's value until the result of the command has arrived. A live list with the same
  * arguments is updated as one page that has all loaded `items`.
  */
@@ -133,11 +210,41 @@ export function useCommand<Args extends readonly unknown[], Result>(
   command: Method<Args, Result>,
   options: NoInfer<CommandOptions<Args>> = {},
 ): CommandState<Args, Result> {
+  return useCalls(command, options).state;
+}
+
+/**
+ * Like {@link useCommand}, for a click or a form. Its `error` also ends when the user starts any other action on the
+ * page: another `useAction`, or an edit of {@link useEditableList}.
+ *
+ * @param action A command, or any other asynchronous function. If that throws, its error is the `cause` of `error`.
+ */
+export function useAction<Args extends readonly unknown[], Result>(
+  action: Method<Args, Result>,
+  options: NoInfer<CommandOptions<Args>> = {},
+): CommandState<Args, Result> {
+  const { clearError, state } = useCalls(action, options);
+  useEffect(() => onAction(clearError), [clearError]);
+  const run = useCallback(
+    (...args: Args) => {
+      noteAction();
+      return state.run(...args);
+    },
+    [state.run],
+  );
+  return { ...state, run };
+}
+
+function useCalls<Args extends readonly unknown[], Result>(
+  command: Method<Args, Result>,
+  options: CommandOptions<Args>,
+): { state: CommandState<Args, Result>; clearError: () => void } {
   const [pending, setPending] = useState(0);
   const [error, setError] = useState<DecoraftError>();
+  const clearError = useCallback(() => setError(undefined), []);
   const latest = useLatest({ command, options });
   // The error may quote the data of the former user.
-  useEffect(() => onReset(command, () => setError(undefined)), [command]);
+  useEffect(() => onReset(command, clearError), [command, clearError]);
   const run = useCallback(
     (...args: Args) => {
       const result = latest.current.command(...args);
@@ -151,7 +258,7 @@ export function useCommand<Args extends readonly unknown[], Result>(
     },
     [latest],
   );
-  return { run, isPending: pending > 0, error };
+  return { state: { run, isPending: pending > 0, error }, clearError };
 }
 
 export interface EventOptions {

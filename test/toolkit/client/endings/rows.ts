@@ -438,7 +438,15 @@ export const ROWS: Readonly<Record<string, Row>> = {
     },
   },
   'the hooks for live queries': {
-    covers: ['useLive', 'useSuspenseLive', 'useLiveList', 'useCommand', 'useConnection'],
+    covers: [
+      'useLive',
+      'useSuspenseLive',
+      'useLiveList',
+      'useEditableList',
+      'useCommand',
+      'useAction',
+      'useConnection',
+    ],
     outcomes: ALWAYS_WORKS,
     open(own, world) {
       const map = getMap(own);
@@ -472,10 +480,10 @@ async function probeEntry(
 
 /** The public names of clients that keep nothing in a cluster: plain calls, pure functions, constants and errors. */
 export const WITHOUT_STATE: readonly string[] = `
-  BrokenBarrier CONFIGURATION_NAME ConfigurationClient countSlots DecoraftError deleteNamedSubscription findCluster
+  BrokenBarrier CONFIGURATION_NAME ConfigurationClient confirmLeaving countSlots DecoraftError deleteNamedSubscription findCluster
   fromRunError getHttpStatus getMovedRanges getSlot HashRing HEALTH_SERVICE HealthClient IdempotencyConflict
   isRejected listNamedSubscriptions MASTER_NAME MasterClient MEMBER_REGISTRY_NAME NEXT_STEP onAbort runDisposer
   REFLECTION_SERVICE ReflectionClient Secret skipNamedEvent SLOT_COUNT StaleReceipt toLogValue UnrecoverableError
-  webSocketDialer`
+  ignoreRepeats useLeaveWarning webSocketDialer`
   .trim()
   .split(/\s+/);

@@ -24,6 +24,8 @@ import type { LiveQueries, LiveQuery } from './reads/live-query.js';
 type BoundMethod = ((...args: unknown[]) => unknown) & {
   client?: object & { live?: Record<string, unknown> };
   operation?: string;
+  /** Set for an index, whose `client` only has the live queries. */
+  cluster?: Cluster;
 };
 
 type WithLive<Indexes> = unknown extends Indexes
@@ -82,12 +84,12 @@ export function createLiveList<Args extends readonly [...unknown[], PageRequest]
 }
 
 /**
- * Returns the connection that a command or event of a generated client uses, such as `boards.move`; `undefined`
+ * Returns the connection that a method or index of a generated client uses, such as `boards.move`; `undefined`
  * for other functions. For bindings to frameworks.
  */
 export function findCluster(method: (...args: never[]) => unknown): Cluster | undefined {
-  const { client, operation } = method as BoundMethod;
-  return client instanceof MachineClient ? describeCall(client, operation!).cluster : undefined;
+  const { client, cluster, operation } = method as BoundMethod;
+  return client instanceof MachineClient ? describeCall(client, operation!).cluster : cluster;
 }
 
 /** Returns the connection and options of a client, and its call of an operation without arguments. */
@@ -243,6 +245,7 @@ export abstract class MachineClient {
     const bind = (operation: string): BoundMethod =>
       Object.assign((range: unknown) => this.query(operation, [range]), {
         client,
+        cluster: this.cluster,
         operation,
         count: async (prefix: unknown) =>
           (await this.query<IndexPage>(operation, [toCountRange(prefix)])).count,
