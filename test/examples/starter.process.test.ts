@@ -1,4 +1,4 @@
-/** The project of `decoraft init --react`, with the packages of this repository. The stack `react-page` adds a browser. */
+/** The project of `decoraft init --react`, with the packages of this repository. `test/web/` tests its page. */
 import { readFileSync } from 'node:fs';
 import { request as createRequest, type IncomingMessage } from 'node:http';
 import { createConnection } from 'node:net';
@@ -71,7 +71,10 @@ it('the React starter compiles, passes its tests, and admits only the holder of 
 
   // Her invitation of Alan ends with her membership.
   const alan = await signUp(url, 'alan');
+  const readLink = async () => (await alan('links/invitation', { id: alansId })).json();
+  expect(await readLink()).toEqual({ id: alansId, email: 'alan@example.org', teamName: 'Red' });
   await ada('organization/remove-member', { organizationId, memberIdOrEmail: member.id });
+  expect(await readLink()).toBeNull();
   expect((await alan('organization/accept-invitation', { invitationId: alansId })).status).toBe(400);
 
   for (const findAddress of [findLoginAddress, findVisitorAddress]) {

@@ -1,4 +1,5 @@
 import { type ChildProcess, spawn } from 'node:child_process';
+import { EventEmitter } from 'node:events';
 import { accessSync, constants, mkdtempSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -70,6 +71,8 @@ export class Page {
   #lastId = 0;
   /** Console messages and uncaught errors of the page. */
   readonly console: string[] = [];
+  /** Emits the events of the DevTools protocol by their names, with their parameters. */
+  readonly events = new EventEmitter();
 
   private constructor(browser: ChildProcess, socket: WebSocket, profile: string) {
     this.#browser = browser;
@@ -143,6 +146,8 @@ export class Page {
       this.#waiting.delete(answer.id);
     } else if (/consoleAPICalled|exceptionThrown|entryAdded/.test(answer.method ?? '')) {
       this.console.push(JSON.stringify(answer.params));
+    } else if (answer.method) {
+      this.events.emit(answer.method, answer.params);
     }
   }
 }

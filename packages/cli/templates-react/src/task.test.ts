@@ -45,11 +45,17 @@ test('a removed member loses access, also to her own tasks', () => {
   expect(() => tasks.get('red/1').setDone(true)).toThrow('PermissionDenied');
 });
 
-test('a new task needs a new key and a short title', () => {
+test('a task needs a short title', () => {
   const { tasks } = setUp();
-  expect(() => tasks.get('red/1').create('Again')).toThrow('already exists');
   expect(() => tasks.get('red/2').create(' ')).toThrow('Enter a title first.');
-  expect(() => tasks.get('red/2').create('x'.repeat(201))).toThrow('200 characters');
+  expect(() => tasks.get('red/1').rename('x'.repeat(201))).toThrow('200 characters');
+});
+
+test('a repeated creation changes nothing', () => {
+  const { listTitles, tasks } = setUp();
+  tasks.get('red/1').rename('Ship it today');
+  tasks.get('red/1').create('Ship it');
+  expect(listTitles('red')).toEqual(['Ship it today']);
 });
 
 test('a late edit does not bring a removed task back', () => {

@@ -4,8 +4,9 @@ import { stableHash } from 'decoraft/internal/base';
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { until } from '../../../support/node-process.js';
+import { findChromium } from '../../../web/chromium.js';
+import { User } from '../../../web/starter/user.js';
 import { createReader } from '../reader.mjs';
-import { User } from './user.mjs';
 
 const PASSWORD = 'correct horse battery';
 const TITLES = ['Book the room', 'Write the announcement', 'Order the cake', 'Rehearse the demo'];
@@ -25,18 +26,19 @@ void test('one command runs the starter with its login, and a saved machine reac
   deploy.cwd = guide.cwd;
   // The page opens before the node runs.
   const [url] = await vite.waitFor(/http:\/\/localhost:\d+\/$/m);
-  const ada = await User.open(context, url);
+  const ada = await openBrowser(context, url);
   await ada.signUp('Ada', 'ada@example.org', PASSWORD);
   await ada.createTeam('Launch');
   await ada.submit({ title: ' ' });
   await ada.see('Enter a title first.');
 
   // The development server prints the mail with the link.
-  const owner = await User.open(context, `${url}reset`);
+  const owner = await openBrowser(context, `${url}reset`);
   await owner.submit({ email: 'ada@example.org' });
-  await owner.see('we have sent it a link');
+  await owner.see('we are sending it a link');
   await owner.page.send('Page.navigate', { url: (await vite.waitFor(/http:\S+\/reset#\w+/))[0] });
   await owner.submit({ password: 'another password' });
+  await owner.click('Log in');
   await owner.see('Welcome back');
   await owner.saveScreenshot('login');
   await ada.click('I have an account');
@@ -65,8 +67,8 @@ void test('its build needs a release, and contains no secret', async () => {
 void test('two users share a team in the production build', async (context) => {
   const [single] = (await deploy.follow('2. Start one server')).servers;
   await single.waitFor(/Page:/);
-  const ada = await User.open(context, getUrl(3001));
-  const grace = await User.open(context, 'about:blank');
+  const ada = await openBrowser(context, getUrl(3001));
+  const grace = await openBrowser(context, 'about:blank');
 
   await context.test('one invites the other', async () => {
     await ada.see('Create your account');
@@ -97,7 +99,7 @@ void test('two users share a team in the production build', async (context) => {
   await context.test('an edit shows before the server has responded', async () => {
     void single.kill('SIGSTOP');
     await grace.click(`Remove ${CAKE}`);
-    await grace.seeTasks(DEMO, ANNOUNCEMENT);
+    await grace.see('Removing…');
     void single.kill('SIGCONT');
     await ada.seeTasks(DEMO, ANNOUNCEMENT, ROOM);
   });
@@ -105,7 +107,7 @@ void test('two users share a team in the production build', async (context) => {
   await context.test('a visitor sees a public list change, and can call nothing else', async () => {
     await ada.click('Make the tasks public');
     const url = await ada.waitFor(`document.querySelector('.share a').href`);
-    const visitor = await User.open(context, url);
+    const visitor = await openBrowser(context, url);
     await visitor.see(DEMO);
     await ada.submit({ title: CAKE });
     await visitor.see(CAKE);
@@ -228,6 +230,12 @@ void test('two users share a team in the production build', async (context) => {
     await ada.see('Create your account');
   });
 });
+
+async function openBrowser(context, url) {
+  const user = await User.open(findChromium(), url);
+  context.after(() => user.page.close());
+  return user;
+}
 
 /** Adds an index, a query that reads it, and a part of the page that calls that query. */
 function addCounter(project) {

@@ -1,22 +1,24 @@
-import { useLive } from '@decoraft/react';
+import { confirmLeaving, useLive } from '@decoraft/react';
+import { useState } from 'react';
 import type { AppClient } from '../generated/client.js';
 import { AuthForm } from './auth-form.js';
 import { auth } from './auth.js';
 import { Members } from './members.js';
 import { Tasks } from './tasks.js';
 
-/** The address selects the view: `/?team=ID`, `/?invitation=ID` or `/?new`. */
+/** The address selects the view: `/?team=ID` or `/?new`. */
 const search = new URLSearchParams(location.search);
 
 export function App({ app, user }: { app: AppClient; user: { id: string; name: string } }) {
-  const { value: teams, error } = useLive(app.profiles.get(user.id).teams);
+  const { value, error } = useLive(app.profiles.get(user.id).teams);
+  // Keeps the last teams while the login is interrupted. Otherwise `Tasks` would unmount, and lose its unsaved edits.
+  const [teams, setTeams] = useState(value);
+  if (value && value !== teams) setTeams(value);
   const teamId = search.has('new') ? undefined : (search.get('team') ?? teams?.[0]?.id);
   const team = teams?.find(({ id }) => id === teamId);
-  const invitationId = search.get('invitation');
 
   function renderView() {
     if (!teams) return <p className="note">{error?.plainMessage ?? 'Loading…'}</p>;
-    if (invitationId) return <Invitation invitationId={invitationId} />;
     if (!teamId) return <NewTeam />;
     if (!team) return <p className="note">You are not a member of this team.</p>;
     return (
@@ -37,7 +39,7 @@ export function App({ app, user }: { app: AppClient; user: { id: string; name: s
         ))}
         <a href="/?new">+ New team</a>
         <strong>{user.name}</strong>
-        <AuthForm onSubmit={() => auth.signOut().then(() => location.assign('/'))}>
+        <AuthForm onSubmit={logOut}>
           <button>Log out</button>
         </AuthForm>
       </nav>
@@ -46,8 +48,18 @@ export function App({ app, user }: { app: AppClient; user: { id: string; name: s
   );
 }
 
+async function logOut() {
+  if (!confirmLeaving('Some changes are not saved. Log out anyway?')) return;
+  await auth.signOut();
+  location.assign('/');
+}
+
+/** Better Auth refuses a second team with the same slug, so a retry after a lost reply creates no duplicate. */
+let slug = crypto.randomUUID();
+
 async function createTeam({ name }: Record<string, string>) {
-  const { id } = await auth.organization.create({ name, slug: crypto.randomUUID() });
+  const { id } = await auth.organization.create({ name, slug });
+  slug = crypto.randomUUID();
   location.assign(`/?team=${id}`);
 }
 
@@ -60,22 +72,6 @@ function NewTeam() {
           Name of the team <input name="name" maxLength={60} required />
         </label>
         <button className="primary">Create</button>
-      </AuthForm>
-    </main>
-  );
-}
-
-function Invitation({ invitationId }: { invitationId: string }) {
-  async function accept() {
-    const { member } = await auth.organization.acceptInvitation({ invitationId });
-    location.replace(`/?team=${member.organizationId}`);
-  }
-
-  return (
-    <main className="card dialog">
-      <h1>You are invited</h1>
-      <AuthForm onSubmit={accept}>
-        <button className="primary">Join the team</button>
       </AuthForm>
     </main>
   );

@@ -1,5 +1,6 @@
-import type { BetterFetchError } from 'better-auth/client';
-import { type ReactNode, type SyntheticEvent, useState } from 'react';
+import { useAction } from '@decoraft/react';
+import type { ReactNode, SyntheticEvent } from 'react';
+import { getMessage } from './auth.js';
 
 interface Props {
   /** Receives the text of each input by its name. */
@@ -9,28 +10,17 @@ interface Props {
 
 /** A form that calls Better Auth. After a failure, it shows the reason, and keeps the input. */
 export function AuthForm({ onSubmit, children }: Props) {
-  const [isPending, setIsPending] = useState(false);
-  const [message, setMessage] = useState('');
-
-  async function submit(event: SyntheticEvent<HTMLFormElement>) {
+  const { run, isPending, error } = useAction(async (event: SyntheticEvent<HTMLFormElement>) => {
     event.preventDefault();
     const form = event.currentTarget;
-    setIsPending(true);
-    setMessage('');
-    try {
-      await onSubmit(Object.fromEntries(new FormData(form)) as Record<string, string>);
-      form.reset();
-    } catch (thrown) {
-      const reason = (thrown as BetterFetchError).error?.message;
-      setMessage(reason ?? 'The request failed. Please try again.');
-    }
-    setIsPending(false);
-  }
+    await onSubmit(Object.fromEntries(new FormData(form)) as Record<string, string>);
+    form.reset();
+  });
 
   return (
-    <form onSubmit={(event) => void submit(event)}>
+    <form onSubmit={(event) => void run(event)}>
       <fieldset disabled={isPending}>{children}</fieldset>
-      {message && <p role="alert">{message}</p>}
+      {error && <p role="alert">{getMessage(error)}</p>}
     </form>
   );
 }

@@ -1,5 +1,6 @@
 import { type BetterFetchError, createAuthClient } from 'better-auth/client';
 import { organizationClient } from 'better-auth/client/plugins';
+import type { DecoraftError } from 'decoraft/client';
 
 /** Calls the routes that `src/server/web.ts` opens. Better Auth calls a team an organization. */
 export const auth = createAuthClient({ plugins: [organizationClient()], fetchOptions: { throw: true } });
@@ -12,6 +13,32 @@ export async function fetchUser() {
     if ((error as BetterFetchError).status === 401) return undefined;
     throw error;
   }
+}
+
+export interface InvitationLink {
+  id: string;
+  email: string;
+  teamName: string;
+}
+
+/** Returns `null` if the invitation was used or withdrawn, or has expired. */
+export function fetchInvitation(id: string) {
+  return post<InvitationLink | null>('/links/invitation', { id });
+}
+
+export async function isResetLinkValid(token: string) {
+  return (await post<{ isValid: boolean }>('/links/reset', { token })).isValid;
+}
+
+function post<Result>(route: string, body: object) {
+  return auth.$fetch(route, { method: 'POST', body }) as Promise<Result>;
+}
+
+/** Returns the text for the user. An error of Better Auth is the cause of the error that `useAction` returns. */
+export function getMessage({ cause, plainMessage }: DecoraftError): string {
+  const response = cause as Partial<BetterFetchError> | undefined;
+  if (!response?.status) return plainMessage;
+  return response.error?.message ?? 'The server has not confirmed the request. Please try again.';
 }
 
 /** Exchanges the cookie of the login for a token, which the nodes accept. */

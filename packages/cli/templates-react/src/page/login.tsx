@@ -1,8 +1,8 @@
 import { useState } from 'react';
 import { AuthForm } from './auth-form.js';
-import { auth } from './auth.js';
+import { auth, type InvitationLink } from './auth.js';
 
-export function Login() {
+export function Login({ invitation }: { invitation?: InvitationLink }) {
   const [isNew, setIsNew] = useState(location.search !== '?login');
 
   async function logIn({ name, email, password }: Record<string, string>) {
@@ -14,6 +14,12 @@ export function Login() {
   return (
     <main className="card dialog">
       <h1>{isNew ? 'Create your account' : 'Welcome back'}</h1>
+      {invitation && (
+        <p>
+          You are invited to the team <strong>{invitation.teamName}</strong>, as{' '}
+          <strong>{invitation.email}</strong>.
+        </p>
+      )}
       <AuthForm onSubmit={logIn}>
         {isNew && (
           <label>
@@ -21,7 +27,8 @@ export function Login() {
           </label>
         )}
         <label>
-          Email <input name="email" type="email" autoComplete="email" required />
+          Email{' '}
+          <input name="email" type="email" autoComplete="email" defaultValue={invitation?.email} required />
         </label>
         <label>
           Password
@@ -36,7 +43,7 @@ export function Login() {
         <button className="primary">{isNew ? 'Sign up' : 'Log in'}</button>
       </AuthForm>
       <button onClick={() => setIsNew(!isNew)}>{isNew ? 'I have an account' : 'I need an account'}</button>
-      {!isNew && <a href="/reset">I forgot my password</a>}
+      {!isNew && <a href={`/reset${location.search}`}>I forgot my password</a>}
     </main>
   );
 }

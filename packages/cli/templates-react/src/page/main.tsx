@@ -1,9 +1,11 @@
+import { ignoreRepeats } from '@decoraft/react';
 import { connect } from 'decoraft/client';
 import { StrictMode } from 'react';
 import { createRoot } from 'react-dom/client';
 import { createAppClient } from '../generated/client.js';
 import { App } from './app.js';
-import { fetchToken, fetchUser } from './auth.js';
+import { fetchInvitation, fetchToken, fetchUser, isResetLinkValid } from './auth.js';
+import { Invitation } from './invitation.js';
 import { Login } from './login.js';
 import { PublicTasks } from './public.js';
 import { Reset } from './reset.js';
@@ -15,16 +17,21 @@ const root = createRoot(document.querySelector('#root')!);
 async function openPage() {
   const address = `${location.origin.replace('http', 'ws')}/db`;
   const [, route, teamId] = location.pathname.split('/');
-  if (route === 'reset') return <Reset />;
+  if (route === 'reset') {
+    const token = location.hash.slice(1);
+    return <Reset token={token} isValid={token !== '' && (await isResetLinkValid(token))} />;
+  }
   if (route === 'public' && teamId) {
     const cluster = await connect([address], { token: fetchToken, allowVisitor: true });
     return <PublicTasks app={createAppClient(cluster)} teamId={teamId} />;
   }
   const user = await fetchUser();
+  const invitationId = new URLSearchParams(location.search).get('invitation');
+  if (invitationId) return <Invitation invitation={await fetchInvitation(invitationId)} user={user} />;
   if (!user) return <Login />;
   const cluster = await connect([address], { token: fetchToken });
-  // The login has ended or changed, perhaps in another tab.
-  cluster.on('reset', () => location.reload());
+  // The login has ended or changed, perhaps in another tab. The hooks first drop the edits of a former user.
+  cluster.on('reset', ({ reason }) => reason !== 'loggedIn' && setTimeout(() => location.reload()));
   return <App app={createAppClient(cluster)} user={user} />;
 }
 
@@ -41,4 +48,5 @@ async function start() {
 // A browser does not load the page again for a link that only differs after #, such as that of a reset.
 addEventListener('hashchange', () => location.reload());
 reloadAfterRollback();
+ignoreRepeats();
 await start();

@@ -1,19 +1,22 @@
-import { useCommand, useLive } from '@decoraft/react';
+import { useAction, useLeaveWarning, useLive } from '@decoraft/react';
 import { useState } from 'react';
 import type { AppClient } from '../generated/client.js';
 import { AuthForm } from './auth-form.js';
-import { auth } from './auth.js';
+import { auth, getMessage } from './auth.js';
 
 /** Better Auth changes the members, and a live query shows them. */
 export function Members({ app, teamId, canManage }: { app: AppClient; teamId: string; canManage: boolean }) {
-  const { value: members } = useLive(app.teams.get(teamId).members);
-  const remove = (id: string) =>
-    auth.organization.removeMember({ organizationId: teamId, memberIdOrEmail: id });
-
-  async function makeOwner(id: string, name: string) {
-    if (confirm(`Make ${name} an owner of this team?`))
+  const team = app.teams.get(teamId);
+  const { value: members } = useLive(team.members);
+  const remove = useAction(async (id: string, name: string) => {
+    if (confirm(`Remove ${name} (${await team.memberEmail(id)}) from this team?`))
+      await auth.organization.removeMember({ organizationId: teamId, memberIdOrEmail: id });
+  });
+  const makeOwner = useAction(async (id: string, name: string) => {
+    if (confirm(`Make ${name} (${await team.memberEmail(id)}) an owner of this team?`))
       await auth.organization.updateMemberRole({ organizationId: teamId, memberId: id, role: 'owner' });
-  }
+  });
+  const error = remove.error ?? makeOwner.error;
 
   return (
     <aside className="card">
@@ -24,20 +27,23 @@ export function Members({ app, teamId, canManage }: { app: AppClient; teamId: st
             <span>{name}</span>
             {isOwner && <small>owner</small>}
             {canManage && !isOwner && (
-              <>
-                <AuthForm onSubmit={() => makeOwner(id, name)}>
-                  <button aria-label={`Make ${name} an owner`} title="Make owner">
-                    ☆
-                  </button>
-                </AuthForm>
-                <AuthForm onSubmit={() => remove(id)}>
-                  <button aria-label={`Remove ${name}`}>×</button>
-                </AuthForm>
-              </>
+              <fieldset disabled={remove.isPending || makeOwner.isPending}>
+                <button
+                  aria-label={`Make ${name} an owner`}
+                  title="Make owner"
+                  onClick={() => void makeOwner.run(id, name)}
+                >
+                  ☆
+                </button>
+                <button aria-label={`Remove ${name}`} onClick={() => void remove.run(id, name)}>
+                  ×
+                </button>
+              </fieldset>
             )}
           </li>
         ))}
       </ul>
+      {error && <p role="alert">{getMessage(error)}</p>}
       {canManage && <Invite teamId={teamId} />}
       {canManage && <Share app={app} teamId={teamId} />}
     </aside>
@@ -47,11 +53,12 @@ export function Members({ app, teamId, canManage }: { app: AppClient; teamId: st
 function Share({ app, teamId }: { app: AppClient; teamId: string }) {
   const team = app.teams.get(teamId);
   const { value: isShared } = useLive(team.isShared);
-  const share = useCommand(team.share);
+  const share = useAction(team.share);
+  useLeaveWarning(share.isPending);
   return (
     <p className="share">
-      <button onClick={() => void share.run(!isShared)}>
-        {isShared ? 'Make private' : 'Make the tasks public'}
+      <button disabled={share.isPending} onClick={() => void share.run(!isShared)}>
+        {share.isPending ? 'Saving…' : isShared ? 'Make private' : 'Make the tasks public'}
       </button>
       {isShared && <a href={`/public/${teamId}`}>Public page</a>}
       {share.error && <span role="alert">{share.error.plainMessage}</span>}
@@ -63,6 +70,8 @@ function Invite({ teamId }: { teamId: string }) {
   const [invitation, setInvitation] = useState<{ id: string; email: string }>();
 
   async function invite({ email }: Record<string, string>) {
+    // Even a request that fails may have withdrawn the earlier link.
+    setInvitation(undefined);
     setInvitation(await auth.organization.inviteMember({ organizationId: teamId, email, role: 'member' }));
   }
 

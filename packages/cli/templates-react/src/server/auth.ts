@@ -3,37 +3,37 @@ import { betterAuth, type GenericEndpointContext } from 'better-auth';
 import { APIError, createAuthMiddleware } from 'better-auth/api';
 import { organization } from 'better-auth/plugins';
 import type { Cluster } from 'decoraft/client';
-import type { SendMail } from './mail.js';
+import { links } from './links.js';
+import type { Mailer } from './mail.js';
+import { checkResetRequest, sendResetLink } from './reset.js';
 
-/** The valid links of one user. Each lasts for an hour. */
-const MAX_RESET_LINKS = 3;
 /** All fields of a new user, as JSON. All sign-ups share one quota, which long names would fill. */
 const MAX_USER_LENGTH = 600;
 
 interface Options {
   origin: string;
   cookieSecret: string;
-  sendMail: SendMail | undefined;
+  mailer: Mailer | undefined;
 }
 
 export type Auth = ReturnType<typeof createAuth>;
 
 /** Better Auth handles accounts, teams and invitations, and keeps them in the cluster. `web.ts` opens its routes. */
-export function createAuth(cluster: Cluster, { origin, cookieSecret, sendMail }: Options) {
+export function createAuth(cluster: Cluster, { origin, cookieSecret, mailer }: Options) {
   const auth = betterAuth({
     baseURL: origin,
     secret: cookieSecret,
     database: decoraftAdapter(cluster),
     // No user can choose her role. guide/login.md shows how to make an admin in the console.
     user: { additionalFields: { role: { type: 'string', defaultValue: 'user', input: false } } },
+    verification: { additionalFields: { isInDoubt: { type: 'boolean', required: false } } }, // See reset.ts.
     emailAndPassword: {
       enabled: true,
       revokeSessionsOnPasswordReset: true,
-      async sendResetPassword({ user, token }) {
-        // Browsers do not send the part after #, so the token appears in no log of a proxy.
-        const text = `Open this link within an hour to choose a new password:\n${origin}/reset#${token}`;
-        // Waiting for the mail server would hold up other requests, and reveal that the address has an account.
-        sendMail?.({ to: user.email, subject: 'Reset your password', text }).catch(console.error);
+      async sendResetPassword({ user, token }): Promise<void> {
+        const { internalAdapter } = await auth.$context;
+        // Waiting for the mail would reveal that the address has an account.
+        sendResetLink(mailer!, internalAdapter, { to: user.email, origin, token }).catch(console.error);
       },
       // Her other links end too.
       async onPasswordReset({ user }): Promise<void> {
@@ -44,20 +44,22 @@ export function createAuth(cluster: Cluster, { origin, cookieSecret, sendMail }:
     hooks: {
       before: createAuthMiddleware(async (request) => {
         if (request.path === '/sign-out') await deleteSession(request);
-        if (request.path !== '/request-password-reset') return undefined;
-        if (!sendMail)
-          throw new APIError('SERVICE_UNAVAILABLE', { message: 'This site cannot send mail yet.' });
-        // The same response as Better Auth's, which does not tell whether the address has an account.
-        const message = 'If this email exists in our system, check your email for the reset link';
-        return (await countResetLinks(request)) < MAX_RESET_LINKS ? undefined : { status: true, message };
+        return request.path === '/request-password-reset' ? checkResetRequest(request, mailer) : undefined;
       }),
     },
     databaseHooks: { user: { create: { before: checkLength } } },
-    rateLimit: { customRules: { '/sign-up/email': { window: 3_600, max: 30 } } },
+    rateLimit: {
+      customRules: {
+        '/sign-up/email': { window: 3_600, max: 30 },
+        // The default of three would also count the attempts during an outage of the mail server.
+        '/request-password-reset': { window: 60, max: 10 },
+      },
+    },
     // One household may choose any address of such a network.
     advanced: { ipAddress: { ipv6Subnet: 56 } },
     logger: { log: logSparingly },
     plugins: [
+      links,
       organization({
         organizationLimit: 20,
         membershipLimit: 100,
@@ -75,18 +77,6 @@ export function createAuth(cluster: Cluster, { origin, cookieSecret, sendMail }:
 async function deleteSession({ context, getSignedCookie }: GenericEndpointContext): Promise<void> {
   const token = await getSignedCookie(context.authCookies.sessionToken.name, context.secret);
   if (token) await context.internalAdapter.deleteSessions([token]);
-}
-
-/** Any visitor can request a link, and must not flood a mailbox with that. */
-async function countResetLinks({ body, context }: GenericEndpointContext): Promise<number> {
-  const found = await context.internalAdapter.findUserByEmail(String(body?.email));
-  return context.adapter.count({
-    model: 'verification',
-    where: [
-      { field: 'value', value: found?.user.id ?? '' },
-      { field: 'expiresAt', operator: 'gt', value: new Date() },
-    ],
-  });
 }
 
 async function checkLength(user: object): Promise<void> {

@@ -21,7 +21,14 @@ export const TRUSTED_PROXIES = (
   .filter((proxy) => proxy !== '');
 
 /** The routes of Better Auth that need no login, or check a password. All routes that no list names are closed. */
-const VISITOR_ROUTES = ['sign-up/email', 'sign-in/email', 'request-password-reset', 'reset-password'];
+const VISITOR_ROUTES = [
+  'sign-up/email',
+  'sign-in/email',
+  'request-password-reset',
+  'reset-password',
+  'links/reset',
+  'links/invitation',
+];
 
 /**
  * This application does not verify addresses, so a user can sign up with that of another person. Only the random ID
