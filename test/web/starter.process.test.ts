@@ -17,7 +17,7 @@ let accountCount = 0;
 
 describe('the starter in Chromium', () => defineTests({ hasProxy: false }));
 
-describe('the starter behind Caddy with TLS, in real time', { tags: 'long' }, () =>
+describe('the starter through Caddy with TLS, in real time', { tags: 'long' }, () =>
   defineTests({ hasProxy: true }),
 );
 
@@ -226,7 +226,7 @@ function defineTests({ hasProxy }: { hasProxy: boolean }): void {
     await expect(queryAs(grace, 'memberEmail', otherId, members[0]!.id)).rejects.toThrow('left the team');
 
     // The message outlasts the row of the member.
-    const message = 'The change is saved, but not yet in effect.';
+    const message = 'The change is saved, but not confirmed yet. It takes effect within ten seconds.';
     await user.replaceNextResponse('remove-member', 503, JSON.stringify({ message }));
     user.agrees = true;
     await user.click('Remove Grace');

@@ -154,6 +154,7 @@ export function useEditableList<Args extends readonly [...unknown[], PageRequest
   const [, renderAgain] = useReducer((count: number) => count + 1, 0);
   const latest = useLatest({ query, args, options });
   const [edits] = useState(() => {
+    // The live query may lag after the reply. Without this, the row would briefly return to its old state.
     const onSaved = (update: (items: readonly Item[]) => readonly Item[]): void => {
       const live = getLiveQuery(latest.current.query)(...latest.current.args);
       live.optimistic(Promise.resolve(), (page) => ({ ...page, items: update(page.items) }));

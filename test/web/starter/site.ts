@@ -36,7 +36,7 @@ export class Site {
   readonly directUrl: string;
   readonly gate: Gate;
   readonly mail: MailServer;
-  /** All that the server has printed. */
+  /** The output of all runs of the server. */
   output = '';
   readonly #root = realpathSync(mkdtempSync(join(tmpdir(), 'decoraft-starter-')));
   readonly #ports: Ports;

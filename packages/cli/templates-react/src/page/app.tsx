@@ -54,16 +54,16 @@ async function logOut() {
   location.assign('/');
 }
 
-/** Better Auth refuses a second team with the same slug, so a retry after a lost reply creates no duplicate. */
-let slug = crypto.randomUUID();
-
-async function createTeam({ name }: Record<string, string>) {
-  const { id } = await auth.organization.create({ name, slug });
-  slug = crypto.randomUUID();
-  location.assign(`/?team=${id}`);
-}
-
 function NewTeam() {
+  // Better Auth refuses a second team with the same slug, so a retry after a lost reply creates no duplicate.
+  const [slug, setSlug] = useState(() => crypto.randomUUID());
+
+  async function createTeam({ name }: Record<string, string>) {
+    const { id } = await auth.organization.create({ name, slug });
+    setSlug(crypto.randomUUID()); // The button "Back" may restore this page.
+    location.assign(`/?team=${id}`);
+  }
+
   return (
     <main className="card dialog">
       <h1>Create a team</h1>

@@ -41,7 +41,7 @@ export function Invitation({ invitation, user }: Props) {
       ) : (
         <p role="alert">You are logged in as {user.email}. Log out to continue with the other address.</p>
       )}
-      <AuthForm onSubmit={() => auth.signOut().then(() => location.reload())}>
+      <AuthForm onSubmit={() => auth.signOut().finally(() => location.reload())}>
         <button className={isForUser ? '' : 'primary'}>Log out</button>
       </AuthForm>
       <a href="/">Go to my teams</a>
