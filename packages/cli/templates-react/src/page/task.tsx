@@ -65,14 +65,16 @@ export function Task({ list, row: { item, status, isRemoving, error, retry, disc
         </button>
       </fieldset>
       {error && (
-        <p role="alert">
+        <div role="alert">
           <small>
             {isRemoving ? 'Removal not' : 'Not'}{' '}
             {error.mayHaveHappened ? 'confirmed' : `saved: ${error.plainMessage}`}
           </small>
-          {retry && <button onClick={retry}>Retry</button>}
-          <button onClick={discard}>Discard</button>
-        </p>
+          <fieldset>
+            {retry && <button onClick={retry}>Retry</button>}
+            <button onClick={discard}>Discard</button>
+          </fieldset>
+        </div>
       )}
     </li>
   );
