@@ -30,8 +30,9 @@ export async function isResetLinkValid(token: string) {
   return (await post<{ isValid: boolean }>('/links/reset', { token })).isValid;
 }
 
-function post<Result>(route: string, body: object) {
-  return auth.$fetch(route, { method: 'POST', body }) as Promise<Result>;
+async function post<Result>(route: string, body: object): Promise<Result> {
+  const result: unknown = await auth.$fetch(route, { method: 'POST', body });
+  return result as Result;
 }
 
 /** Returns the text for the user. An error of Better Auth is the cause of the error that `useAction` returns. */
