@@ -4,7 +4,7 @@ import { expect, it, vi } from 'vitest';
 import { renderHook } from '../../support/render-hook.js';
 import { startSite } from './site.js';
 
-const createNote = (key: number, text: string) => ({ key, value: { author: 'ada', text } });
+const createNote = (key: number, text: string) => ({ key, indexKey: 'ada', value: { author: 'ada', text } });
 const fail = (code: DecoraftError['code']) => () => Promise.reject(new DecoraftError(code, 'on purpose'));
 
 /** Whether the browser would warn before it leaves the page. */
