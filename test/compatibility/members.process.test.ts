@@ -16,7 +16,7 @@ import { LIMIT_MS } from './project.js';
 import { RELEASED } from './released.js';
 
 /** More than two steps of the filling. */
-const MEMBERS = 120;
+const MEMBERS = 40;
 
 const OLD_PROGRAM = `
 import { authMachines } from '@decoraft/better-auth/server';

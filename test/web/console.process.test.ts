@@ -1,3 +1,4 @@
+import { authMachines } from '@decoraft/better-auth/server';
 import { CronJobs, Locks, Queues } from '@decoraft/collections';
 import { Cron, Lock, Queue } from '@decoraft/collections/client';
 import { noopLogger } from 'decoraft/internal/base';
@@ -7,6 +8,7 @@ import { writeFileSync } from 'node:fs';
 import { get, type IncomingMessage } from 'node:http';
 import { text } from 'node:stream/consumers';
 import { afterEach, describe, expect, it, type TestContext } from 'vitest';
+import { createAuth, getCredentials, signUp } from '../login/support.js';
 import { BoardClient } from './generated/board.client.js';
 import { Board } from './generated/operations.js';
 import { KeyValueClient } from '../../examples/key-value/src/generated/key-value.client.js';
@@ -251,6 +253,24 @@ describe('the console in Chromium', () => {
     { tags: 'long', timeout: 600_000 },
     (context) => correctInvoice(context, 100_000),
   );
+
+  it('refuses to give a user the address of another', async (context) => {
+    const chromium = chromiumFor(context);
+    const { address } = await start({ machines: authMachines });
+    const auth = createAuth(later(await connect([address])));
+    await signUp(auth, 'ada');
+    const { id } = await signUp(auth, 'bob');
+    const { click, fill, follow, see } = operate(
+      later(await Page.open(chromium, `http://${address}/console`)),
+    );
+    for (const label of ['Data', 'authRecords', `user/${id}`, 'fields', 'email']) await follow(label);
+    await see('bob@example.org');
+    await click('.heading button');
+    await fill('textarea', '"ada@example.org"');
+    await click('dialog .primary');
+    await see('another user has the same email; choose another value');
+    for (const name of ['ada', 'bob']) await auth.api.signInEmail({ body: getCredentials(name) });
+  });
 
   it('leads from its first page to dead letters, and retries and discards them', async (context) => {
     const chromium = chromiumFor(context);

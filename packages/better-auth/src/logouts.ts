@@ -1,7 +1,7 @@
 /** Refuses the tokens of ended sessions, and the users whose copies as members grant more than their records. */
-import type { Cluster, DecoraftError } from 'decoraft/client';
+import type { CallOptions, Cluster, DecoraftError } from 'decoraft/client';
 import type { NodeOptions } from 'decoraft/server';
-import { unlessWithoutCopies } from './adapter/copies.js';
+import { hasCopies } from './adapter/copies.js';
 import { type Clock, systemClock } from './clock.js';
 import type { Logout } from './store/auth-logouts.machine.js';
 import { AuthLogoutsClient } from './store/generated/auth-logouts.client.js';
@@ -19,6 +19,7 @@ const MAX_AGE_MS = 8_000;
 interface Clients {
   readonly logouts: AuthLogoutsClient;
   readonly store: AuthStoreClient;
+  readonly cluster: Cluster;
 }
 
 /**
@@ -85,35 +86,34 @@ export class Logouts {
    * @throws DecoraftError `NotFound` if the nodes lack `authMachines`; `PermissionDenied`.
    */
   async follow(cluster: Cluster): Promise<void> {
-    // With a signal of its own, the client outlives a stream of a service that calls this method.
-    const options = { signal: new AbortController().signal, timeoutMs: POLL_TIMEOUT_MS };
+    const options = createPollOptions();
     const clients = {
       logouts: new AuthLogoutsClient(cluster, 'authLogouts', options),
       store: new AuthStoreClient(cluster, 'authStore', options),
+      cluster,
     };
     while (this.#polledAtMs === undefined)
       await this.#poll(clients).catch((error: DecoraftError) => {
         if (error.nextStep !== 'try later') throw error;
         return this.#clock.sleep(POLL_MS);
       });
-    void this.#keepPolling(cluster, clients);
+    void this.#keepPolling(clients);
   }
 
   /** A live query would not do: its silence may also mean that this node is cut off. */
-  async #keepPolling(cluster: Cluster, clients: Clients): Promise<void> {
-    while (cluster.status !== 'closed') {
+  async #keepPolling(clients: Clients): Promise<void> {
+    while (clients.cluster.status !== 'closed') {
       await this.#clock.sleep(POLL_MS);
       // `isRevoked` reports a failure that lasts.
       await this.#poll(clients).catch(() => undefined);
     }
   }
 
-  async #poll({ logouts, store }: Clients): Promise<void> {
+  async #poll({ cluster, logouts, store }: Clients): Promise<void> {
     const startMs = this.#clock.monotonicMs();
-    const [ended, revoked = []] = await Promise.all([
-      logouts.listLogouts(this.#latestMs),
-      unlessWithoutCopies(listRevocations(store)),
-    ]);
+    // This query is linearizable, so the node has applied the switch to the copies before it reports its release.
+    const ended = await logouts.listLogouts(this.#latestMs);
+    const revoked = (await hasCopies(cluster, createPollOptions())) ? await listRevocations(store) : [];
     this.#addLogouts(ended);
     this.#setRevocations(revoked);
     this.#polledAtMs = startMs;
@@ -140,6 +140,11 @@ export class Logouts {
       this.#users.set(userId, Math.min(afterMs, this.#users.get(userId) ?? Infinity));
     }
   }
+}
+
+/** With a signal of its own, a call outlives the stream of a service that has started the polls. */
+function createPollOptions(): CallOptions {
+  return { signal: new AbortController().signal, timeoutMs: POLL_TIMEOUT_MS };
 }
 
 /** Returns the keys of the copies. Also starts to copy the members from before the upgrade, if that is due. */

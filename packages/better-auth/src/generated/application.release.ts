@@ -5,6 +5,7 @@ import * as external1 from 'decoraft/generated/server';
 import { Application } from 'decoraft/generated/server';
 import { read as release3_bda7d92de30b } from '../releases/0003-bda7d92de30b.release.js';
 import { read as release4_6028dcacd868 } from '../releases/0004-6028dcacd868.release.js';
+import { read as release5_eb759da8725a } from '../releases/0005-eb759da8725a.release.js';
 import { read as part_7a7ea300cc78 } from '../releases/parts/auth-change-class.7a7ea300cc78.release.js';
 import { read as part_55ae4cb2afcb } from '../releases/parts/auth-change-machine-ts.55ae4cb2afcb.release.js';
 import { read as part_3593755420d4 } from '../releases/parts/auth-logouts-class.3593755420d4.release.js';
@@ -17,7 +18,9 @@ import { read as part_408315c58c1f } from '../releases/parts/auth-record-machine
 import { read as part_e455f4417806 } from '../releases/parts/auth-record-machine-ts.e455f4417806.release.js';
 import { read as part_1b42bcc9b2df } from '../releases/parts/auth-store-class.1b42bcc9b2df.release.js';
 import { read as part_58ed18ccb606 } from '../releases/parts/auth-store-class.58ed18ccb606.release.js';
+import { read as part_fdb87dcbf3e2 } from '../releases/parts/auth-store-class.fdb87dcbf3e2.release.js';
 import { read as part_32dc22710b76 } from '../releases/parts/auth-store-machine-ts.32dc22710b76.release.js';
+import { read as part_551535168339 } from '../releases/parts/auth-store-machine-ts.551535168339.release.js';
 import { read as part_fff6248350bc } from '../releases/parts/auth-store-machine-ts.fff6248350bc.release.js';
 import { read as part_2bb56a214eac } from '../releases/parts/constraints-ts.2bb56a214eac.release.js';
 import { read as part_9e3cda02359f } from '../releases/parts/constraints-ts.9e3cda02359f.release.js';
@@ -32,8 +35,8 @@ import { read as part_1482ee073186 } from '../releases/parts/search-ts.1482ee073
 
 export const application: Application = new Application({
   name: '@decoraft/better-auth',
-  id: '6028dcacd868',
-  number: 4,
+  id: 'eb759da8725a',
+  number: 5,
   externals: {
     'decoraft': external0,
     'decoraft/generated/server': external1,
@@ -41,6 +44,7 @@ export const application: Application = new Application({
   manifests: [
     release3_bda7d92de30b,
     release4_6028dcacd868,
+    release5_eb759da8725a,
   ],
   parts: {
     '3593755420d4': part_3593755420d4,
@@ -67,5 +71,7 @@ export const application: Application = new Application({
     '408315c58c1f': part_408315c58c1f,
     '55ae4cb2afcb': part_55ae4cb2afcb,
     'fff6248350bc': part_fff6248350bc,
+    'fdb87dcbf3e2': part_fdb87dcbf3e2,
+    '551535168339': part_551535168339,
   },
 });

@@ -14,11 +14,11 @@ export const AuthStore: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   ...application.getFacts('AuthStore', {
-    id: '365e2a1503cc',
+    id: '7df2eef97041',
     fingerprint: {
       'command beginFilling': '10bc75de83b9',
       'command commit': '77b9e9c1cabc',
-      'command fill': '6d58a282d8ac',
+      'command fill': 'b9a8b84b006d',
       'command nextSerial': '3039d8f0d5ac',
       'command removeOlder': '2ad983429242',
       'command write': '3669d8daec6a',
@@ -27,7 +27,7 @@ export const AuthStore: typeof Source = defineOperations(Source, TABLE, {
       'field lastSerial': '731e8a229f21',
       hooks: 'd08928d98354',
       migration: '34de3321c900',
-      bundle: '9d816613dcef',
+      bundle: '97795558fb9d',
     },
     declarations: {
       staysInRoot: true,
@@ -77,7 +77,7 @@ export const AuthStore: typeof Source = defineOperations(Source, TABLE, {
     migrations: [
       {
         from: 'bda7d92de30b',
-        by: 'self',
+        by: '6028dcacd868',
       },
     ],
   }),
@@ -87,7 +87,7 @@ export const AuthStore: typeof Source = defineOperations(Source, TABLE, {
   ],
   isBuiltIn: true,
   sources: {
-    '../auth-store.machine.ts': '6a98f733',
+    '../auth-store.machine.ts': 'a327e65e',
     '../constraints.ts': 'acd995ee',
     '../keys.ts': '7cdd80c8',
     '../limits.ts': '2013c751',
