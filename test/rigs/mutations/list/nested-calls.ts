@@ -16,6 +16,14 @@ export const NESTED_CALLS: readonly Mutation[] = [
     replace: 'hasFinalFields } of instances.slice(0, 1))',
   },
   {
+    name: 'nested calls: a second try commits to an evicted entity',
+    test: CALLS,
+    title: 'the second try of an interrupted command',
+    file: `${MACHINE}/transaction/pipeline.ts`,
+    find: 'stored?.store.adopt(stored.entity);',
+    replace: '',
+  },
+  {
     name: 'nested calls: a caught failure commits',
     test: CALLS,
     file: 'packages/decoraft/src/toolkit/state-machine/transaction/pipeline.ts',

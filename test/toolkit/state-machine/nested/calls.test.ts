@@ -1,7 +1,8 @@
 import { ref } from 'decoraft';
-import { findGrowth } from 'decoraft/internal/state-machine';
+import { CacheBudget, findGrowth } from 'decoraft/internal/state-machine';
 import { testMachine } from 'decoraft/testing';
 import { describe, expect, it } from 'vitest';
+import { interruptAt, scriptCalls } from '../../../support/interrupt.js';
 import { Office, Purse } from './generated/operations.js';
 import { createEntities, createOffice, createReplica, SharedLog, toCall, toUser } from './support.js';
 
@@ -170,6 +171,22 @@ describe('the access of a receiver', () => {
     expect(() => sheets.get('red/1').write('bye')).toThrow(failure('PermissionDenied'));
     expect(() => sheets.get('red/1').read()).toThrow(failure('PermissionDenied'));
   });
+});
+
+it('the second try of an interrupted command is stored, although its receiver has filled the cache', () => {
+  const log = new SharedLog([createReplica(createEntities(), { cache: new CacheBudget(0) })]);
+  log.call('purses.book', 'bob', 1);
+  log.call('purses.book', 'ada', 100);
+  const { calls } = log.replica;
+  const { supervisor } = calls;
+  calls.supervisor = scriptCalls(function* () {
+    expect(yield interruptAt(2)).toMatchObject({ kind: 'fault' });
+    yield interruptAt(Infinity);
+    return { kind: 'done' } as const;
+  });
+  log.call('purses.pay', 'ada', 'bob', 30);
+  calls.supervisor = supervisor;
+  expect(['ada', 'bob'].map((key) => log.query('purses.balance', key))).toEqual([70, 31]);
 });
 
 it('ref() names the places in which it works', () => {

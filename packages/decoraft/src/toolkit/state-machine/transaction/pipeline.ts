@@ -95,12 +95,11 @@ type Run =
 export function runCommand(command: Command): void {
   const { calls } = command.group;
   const stored = load(command);
-  let failure: Failure | undefined;
   // The commit is within the supervisor's call, so that a process that ends there blames this command.
   calls.begin(command);
-  do {
+  for (;;) {
     const current = createTry(stored);
-    failure = undefined;
+    let failure: Failure | undefined;
     try {
       let run = begin(command, current);
       while (run) run = attempt(command, current, run);
@@ -109,7 +108,10 @@ export function runCommand(command: Command): void {
       failure = { thrown };
     }
     closeTry(command, current, failure);
-  } while (calls.end(command, failure) === 'again');
+    if (calls.end(command, failure) === 'done') return;
+    // The entities of the nested calls may have evicted this one, and a commit outside of the cache would be lost.
+    stored?.store.adopt(stored.entity);
+  }
 }
 
 function load({ group, key, machine }: Command): StoredEntity | undefined {
