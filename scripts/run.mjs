@@ -17,7 +17,7 @@ const TEST_CLASSES = {
   parity: 'test/rigs/parity',
   record: 'test/semantics',
   stacks: 'test',
-  swarm: 'test/rigs/swarm test/toolkit/rpc/limits test/features/erasure',
+  swarm: 'test/rigs/swarm test/toolkit/rpc/limits test/features/erasure test/login',
 };
 
 const scripts = {

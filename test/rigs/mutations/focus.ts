@@ -96,6 +96,12 @@ export const FOCUS = {
   migrations: 'versions newField=0 kill restartShare=0.4 upgradeAtMs=1500 nodes=3 clients=3 durationMs=4000',
   liveJoins: 'live-joins nodes=3 clients=3 thinkMs=40 durationMs=2000 transfer snapshot',
   logins: 'logins nodes=1 clients=3 thinkMs=40 durationMs=2000',
+  // The root splits while members change.
+  teams: 'teams splits maxSplits=1 clients=3 thinkMs=80 durationMs=2000',
+  // The copies are paused for more than ten seconds.
+  pausedCopies: 'teams nodes=1 clients=2 thinkMs=200 durationMs=20000',
+  // A part is cut off from the root for more than ten seconds.
+  cutPart: 'teams splits maxSplits=1 cutsPart clients=3 thinkMs=1000 durationMs=20000',
 } as const;
 
 export type Focus = keyof typeof FOCUS;

@@ -41,7 +41,11 @@ export function drawConditions({ draws, has }: Pick<Run, 'draws' | 'has'>) {
     placed: has('splits') ? draws.sometimes('placed', 0.5) > 0 : hasPlacement,
     stress: draws.sometimes('stress', hasRoom && !hasPlacement ? 0.1 : 0) > 0,
     hostile: draws.sometimes('hostile', allowsHostile ? 0.15 : 0) > 0,
-    durationMs: draws.number('durationMs', [6_000], [2_000, 14_000, 20_000]),
+    durationMs: draws.number(
+      'durationMs',
+      has('teams') ? [6_000, 6_000, 20_000] : [6_000],
+      [2_000, 14_000, 20_000],
+    ),
     healingMs: 120_000,
     thinkMs: draws.number('thinkMs', has('entities') ? [80, 200] : [15, 40, 80], [150, 1_000]),
     faultEveryMs: draws.number(

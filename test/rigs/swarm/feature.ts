@@ -44,7 +44,7 @@ export interface Run {
 export interface Part
   extends
     Partial<Pick<TunedSimulationOptions, 'checks' | 'machines' | 'membership' | 'services' | 'settings'>>,
-    Pick<Extension, 'description' | 'expectsDivergence' | 'openSandbox'> {
+    Pick<Extension, 'createIsRevoked' | 'description' | 'expectsDivergence' | 'openSandbox' | 'periodMs'> {
   readonly security?: Pick<TunedSimulationOptions, 'access' | 'principals'>;
   /** Called once for each client. */
   readonly use?: (context: WorkloadContext) => User | readonly User[];

@@ -134,6 +134,23 @@ test.each(seeds(1))(
   (seed) => expectNoViolation(seed, 'logins durationMs=2000 snapshotEntries=20', 'kill transfer snapshot'),
 );
 
+test.each([
+  ['pause', 'nodes=1 clients=2 thinkMs=200'],
+  ['cut', 'splits maxSplits=1 cutsPart clients=3 thinkMs=1000'],
+])('a removal holds after ten seconds of a %s', { tags: 'long', timeout: 600_000 }, async (outage, focus) => {
+  const { counts, violation } = await new Swarm(1, `teams durationMs=20000 ${focus}`).run();
+  expect(violation).toBeUndefined();
+  expect(counts[`teams.overdue-in-${outage}`]).toBeGreaterThan(0);
+});
+
+test.each(seeds(1))('confirmed changes of members hold during a split: seed %i', { tags: 'long' }, (seed) =>
+  expectNoViolation(
+    seed,
+    'teams logins splits nodes=4 maxSplits=1 durationMs=3000',
+    'kill transfer snapshot',
+  ),
+);
+
 test.each(seeds(1))('each live join equals a plain query of its user: seed %i', (seed) =>
   expectNoViolation(seed, 'live-joins durationMs=1500 snapshotEntries=20', 'transfer snapshot'),
 );

@@ -9,6 +9,7 @@
  * - `draws.ts`, `conditions.ts`: the choices of a seed.
  * - `clients.ts`, `wallets/books.ts`: the rounds, and the account of all that was accepted.
  * - `containment/`: calls that run out of time or memory on single nodes.
+ * - `teams/`: the rights that a member may have at each time, and the outages that delay her copy.
  * - `live/`: random live joins, and their comparison with plain queries.
  * - `fresh-replicas.ts`, `raft/`: the checks of every run. `overlaps.ts` counts which features met.
  * - `health.ts`: the cluster keeps the promises of its list of problems.
@@ -228,6 +229,8 @@ export class Swarm {
     return {
       description: merge(this.#parts.map(({ description }) => description)),
       openSandbox: this.#parts.find(({ openSandbox }) => openSandbox)?.openSandbox,
+      createIsRevoked: this.#parts.find(({ createIsRevoked }) => createIsRevoked)?.createIsRevoked,
+      periodMs: this.#parts.find(({ periodMs }) => periodMs)?.periodMs,
       expectsDivergence: () => this.#parts.some((part) => part.expectsDivergence?.()),
       allows: (change) => (change === 'drain' ? this.#has('drains') : this.#nowMs >= firstSplitMs),
       beginFaults: (stage) => this.#operate(stage),

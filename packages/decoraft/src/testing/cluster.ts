@@ -9,7 +9,7 @@ import type { World } from './world.js';
 
 export interface ClusterOptions extends Pick<
   NodeOptions,
-  'description' | 'openSandbox' | 'placement' | 'services'
+  'createIsRevoked' | 'description' | 'openSandbox' | 'placement' | 'services'
 > {
   readonly world: World;
   readonly randomness: Randomness;

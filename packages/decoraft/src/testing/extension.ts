@@ -21,7 +21,9 @@ export interface QuietStage extends Stage {
 }
 
 /** Lets Decoraft's own tests act as the operator of a simulation. Not public: it exposes the simulator. */
-export interface Extension extends Pick<NodeOptions, 'description' | 'openSandbox'> {
+export interface Extension extends Pick<NodeOptions, 'createIsRevoked' | 'description' | 'openSandbox'> {
+  /** The approximate length of each period with faults, in milliseconds; 10,000 by default. */
+  readonly periodMs?: number | undefined;
   /** Whether the simulator may start this change now. */
   allows(change: 'drain' | 'split'): boolean;
   /** Called for each period with faults. Returns a function that is called at its end. */

@@ -9,6 +9,7 @@ import {
   stableHash,
   type Timer,
 } from '../toolkit/base/index.js';
+import { type Cluster, connect } from '../toolkit/client/index.js';
 import { type HostSettings, REPAIR_MESSAGES } from '../toolkit/host/index.js';
 import type { HttpApi } from '../features/http/index.js';
 import { assembleNode, type DecoraftNode, type NodeDescription } from '../node/index.js';
@@ -66,6 +67,10 @@ export interface NodeOptions {
   readonly description?: Pick<NodeDescription, 'backup' | 'groupLimits'> | undefined;
   /** Called at each start of a replica. By default, calls only have a limit for their stack. */
   readonly openSandbox?: ((node: SimulatedNode, group: string) => Sandbox) | undefined;
+  /** Called in each new process, with a function that connects it to its own node. Needs `access`. */
+  readonly createIsRevoked?:
+    | ((connect: (principal: Principal) => Promise<Cluster>) => SecurityOptions['isRevoked'])
+    | undefined;
   /** If set, clients need a token: their principal as JSON. */
   readonly access: AccessOptions | undefined;
   readonly settings: Partial<HostSettings>;
@@ -331,6 +336,18 @@ export class SimulatedNode {
     };
   }
 
+  #connect(process: SimulatedProcess, principal: Principal): Promise<Cluster> {
+    const { limits, placement, world } = this.#options;
+    return connect([this.address], {
+      clock: process.clock,
+      group: placement?.root ?? DEFAULT_GROUP,
+      random: this.#random,
+      transport: world.network.dialer(this.id, process),
+      limits,
+      token: JSON.stringify(principal),
+    });
+  }
+
   async #run(life: Life): Promise<void> {
     const { access, address, id, join, membership, openSandbox, peers, placement, settings, world } =
       this.#options;
@@ -381,6 +398,7 @@ export class SimulatedNode {
           listen: address,
           onFatal: ended,
           ...(access && toSecurityOptions(access)),
+          isRevoked: this.#options.createIsRevoked?.((principal) => this.#connect(process, principal)),
           ...(join && { join }),
           ...(placement && { placement: { replaceAfterMs: REPLACE_AFTER_MS } }),
           ...(placement?.root === PLACED_GROUP && { groups: { [PLACED_GROUP]: describePlaced } }),

@@ -99,6 +99,7 @@ export class Simulation {
         : undefined,
       description: extension?.description,
       openSandbox: extension?.openSandbox,
+      createIsRevoked: extension?.createIsRevoked,
       settings,
       limits,
       nodes,
@@ -272,7 +273,8 @@ export class Simulation {
   async #runPeriods(): Promise<void> {
     const { durationMs = DEFAULT_DURATION_MS, steps = Infinity } = this.#options;
     const { scheduler } = this.#world;
-    const periodMs = durationMs / Math.max(1, Math.round(durationMs / PERIOD_MS));
+    const periods = Math.round(durationMs / (this.#extension?.periodMs ?? PERIOD_MS));
+    const periodMs = durationMs / Math.max(1, periods);
     for (let fromMs = 0; fromMs < durationMs && scheduler.trace.count < steps; fromMs += periodMs) {
       this.#operator.allowUnfinished();
       this.#placed?.startChanging();

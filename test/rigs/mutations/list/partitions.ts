@@ -61,4 +61,11 @@ export const PARTITIONS: readonly Mutation[] = [
     find: 'added === addedBefore ||',
     replace: 'added !== addedBefore ||',
   },
+  {
+    name: 'partitions: a class of the root gets an ordinary slot',
+    focus: 'teams',
+    file: `${SOURCE}/features/split/split-group.ts`,
+    find: 'routing.staysInRoot ? ROOT_SLOT :',
+    replace: 'false ? ROOT_SLOT :',
+  },
 ];

@@ -46,6 +46,7 @@ import { semaphores } from './semaphores.js';
 import { sessions } from './sessions.js';
 import { singleMachine } from './single-machine.js';
 import { tables } from './tables.js';
+import { teams } from './teams.js';
 import { timers } from './timers.js';
 import { transactions } from './transactions.js';
 import { uniqueKeys } from './unique-keys.js';
@@ -87,6 +88,7 @@ export const FEATURES: readonly Feature[] = [
   transactions,
   uniqueKeys,
   logins,
+  teams,
   partitions,
   workflows,
   sagas,

@@ -26,7 +26,6 @@ const SESSION: Model = { ...ACCOUNT, name: 'session' };
 export const logins: Feature = {
   name: 'logins',
   needs: ['entities'],
-  excludes: ['splits'],
   create({ count, has, note }) {
     let lastCall = 0;
     return {

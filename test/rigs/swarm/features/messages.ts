@@ -9,7 +9,7 @@ const PAYEES = [BANK, ...KEYS.slice(0, 4)];
 /** More hops than one entry runs. */
 const LONG_ROUTE = 22;
 /** With these features, a message may be unable to run. `waitForMessages` does not wait for such a message. */
-const DELAYING_FEATURES = ['pauses', 'limits'];
+const DELAYING_FEATURES = ['pauses', 'limits', 'teams'];
 
 export function drawRoute(random: Random, longShare = 0): readonly string[] {
   const length = random() < longShare ? LONG_ROUTE : choose(random, [1, 1, 1, 2, 3, 7]);

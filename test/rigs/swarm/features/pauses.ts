@@ -41,7 +41,7 @@ export const pauses: Feature = {
   }),
 };
 
-function listRoots(stage: Stage): readonly RaftService[] {
+export function listRoots(stage: Stage): readonly RaftService[] {
   return listReplicas(stage).filter(({ isLeader, replica }) => isLeader && !replica.get(Split).isChild);
 }
 
@@ -52,7 +52,7 @@ function listPaused(stage: Stage): readonly RaftService[] {
 }
 
 /** A pause from the time of the faults may be applied at any later time. */
-function keepResuming(stage: Stage): void {
+export function keepResuming(stage: Stage): void {
   if (resuming.has(stage.world)) return;
   resuming.add(stage.world);
   const resume = (): void => {
@@ -65,7 +65,7 @@ function keepResuming(stage: Stage): void {
   resume();
 }
 
-function propose(
+export function propose(
   { cluster, operator }: Stage,
   { groupStatus, id }: RaftService,
   proposal: PauseProposal,
