@@ -76,6 +76,18 @@ export class ClusterView {
     return this.#findAddresses(this.#listNodes(name).filter((id) => id !== this.main.id));
   }
 
+  /**
+   * Returns the addresses of the other voters that should not lead a group. The nodes without a replica take turns in
+   * which follower comes first, so that the followers get equal shares of their viewers.
+   */
+  findFollowers(name: string): readonly string[] {
+    const { joining = [], nodes = [] } = this.table.groups.get(name) ?? {};
+    const followers = nodes.slice(1).filter((id) => id !== this.main.id && !joining.includes(id));
+    const earlierRelays = this.main.members.filter(({ id }) => id < this.main.id && !nodes.includes(id));
+    const first = earlierRelays.length % Math.max(1, followers.length);
+    return this.#findAddresses([...followers.slice(first), ...followers.slice(0, first)]);
+  }
+
   /** Calls the leader of `main` or of a placed group. Throws like `LeaderClient.call`. */
   async callLeader(
     group: string,

@@ -291,6 +291,7 @@ export class Replicas {
       service: serviceId(groupServiceName(name)),
       ports: view.main.groupStatus.ports,
       findHosts: () => view.findHosts(name),
+      findFollowers: () => view.findFollowers(name),
       streams: view.main.groupStatus.parts
         .flatMap(({ methods = [] }) => methods)
         .filter(({ kind }) => kind === 'stream')

@@ -25,6 +25,8 @@ import { LeaderForwarder } from './leader-forwarder.js';
 const RELAYED = 'decoraft-relayed';
 /** The interval and the timeout of the checks of a member that serves streams. */
 const PROBE_MS = 1_000;
+/** How long a follower gets no new viewers after a failure. By then, one that is cut off refuses them itself. */
+const AVOID_FOLLOWER_MS = 5_000;
 
 export interface GroupRelayOptions {
   readonly group: string;
@@ -32,6 +34,8 @@ export interface GroupRelayOptions {
   readonly ports: Pick<HostPorts, 'channels' | 'clock'>;
   /** Returns the addresses of the other nodes that may host the group, the probable leader first. */
   readonly findHosts: () => readonly string[];
+  /** Returns the addresses of the followers for live queries, the preferred one first. Without any, the leader serves. */
+  readonly findFollowers?: () => readonly string[];
   /** Further server streams of the group's service. */
   readonly streams: readonly string[];
 }
@@ -39,6 +43,10 @@ export interface GroupRelayOptions {
 /**
  * Serves the clients of a group on a node that cannot: it passes their calls to a member, in their name. The
  * replies name the leader, so a client that can reach it sends its next command there.
+ *
+ * Live queries go to a follower, because the leader has the most work with each command. All streams of one relay go to
+ * the same follower, so their viewers share its runs, and the results of one command arrive in one message. A client
+ * names the last entry that it has seen, so no member returns an older result.
  */
 export class GroupRelay {
   readonly methods: readonly Method[];
@@ -47,6 +55,8 @@ export class GroupRelay {
   /** The address that serves each stream of live queries, by {@link toLiveKey}. */
   readonly #liveStreams = new Map<string, string>();
   readonly #watched = new Set<string>();
+  /** The members that have failed to serve live queries, with the monotonic time until which they get no new ones. */
+  readonly #avoidedUntilMs = new Map<string, number>();
   /** The member that receives all calls, until one fails or a reply names the leader. */
   #address: string | undefined;
   #failures = 0;
@@ -115,6 +125,20 @@ export class GroupRelay {
     throw createRefusal('Unavailable', `group ${group} does not run on any node yet; retry`);
   }
 
+  #chooseForViewer(call: CallContext): string {
+    const { findFollowers, ports } = this.#options;
+    if (!findFollowers || call.metadata[RELAYED] !== undefined) return this.#choose(call);
+    for (const [address, untilMs] of this.#avoidedUntilMs)
+      if (untilMs <= ports.clock.monotonicMs()) this.#avoidedUntilMs.delete(address);
+    for (const address of findFollowers()) {
+      if (this.#avoidedUntilMs.has(address)) continue;
+      if (!isLost(ports.channels, address)) return address;
+      // No other call may go to that follower, so it would count as lost even after its restart.
+      ports.channels.channel(address).catch(() => undefined);
+    }
+    return this.#choose(call);
+  }
+
   async #callBatch(kind: 'command' | 'query', payload: Uint8Array, call: CallContext): Promise<Uint8Array> {
     const address = this.#choose(call);
     const method = kind === 'command' ? GROUP_METHOD.propose : GROUP_METHOD.query;
@@ -126,23 +150,41 @@ export class GroupRelay {
   }
 
   async *#live(payload: Uint8Array, call: CallContext): AsyncGenerator<Uint8Array> {
-    const address = this.#choose(call);
+    const address = this.#chooseForViewer(call);
     let key: string | undefined;
     try {
       for await (const item of this.#stream(address, GROUP_METHOD.live, payload, call)) {
         if (key === undefined) this.#liveStreams.set((key = toLiveKey(item, call)), address);
         yield item;
       }
+    } catch (thrown) {
+      this.#noteViewerError(address, thrown);
+      throw thrown;
     } finally {
       if (key !== undefined) this.#liveStreams.delete(key);
     }
   }
 
   /** The member cannot tell the clients of this node apart, so each may only change its own streams. */
-  #watch(payload: Uint8Array, call: CallContext): Promise<Uint8Array> {
+  async #watch(payload: Uint8Array, call: CallContext): Promise<Uint8Array> {
     const address = this.#liveStreams.get(toLiveKey(decodeWatchRequest(payload).stream, call));
-    if (address !== undefined) return this.#call(address, GROUP_METHOD.watch, payload, call);
-    throw createRefusal('Unavailable', 'the stream of live queries has ended; open another one');
+    if (address === undefined)
+      throw createRefusal('Unavailable', 'the stream of live queries has ended; open another one');
+    try {
+      return await this.#call(address, GROUP_METHOD.watch, payload, call);
+    } catch (thrown) {
+      this.#noteViewerError(address, thrown);
+      throw thrown;
+    }
+  }
+
+  /** The client opens another stream after such an error, which must reach another member. */
+  #noteViewerError(address: string, thrown: unknown): void {
+    // All members of a new part refuse until its split has ended. Its viewers would arrive at the leader, and stay there.
+    if (getDetail(thrown, 'isImporting') === true) return;
+    const isFull = hasCode(thrown, 'Overloaded') && getDetail(thrown, 'retryAfterMs') === undefined;
+    if (!isFull && !isFaultOfMember(thrown)) return;
+    this.#avoidedUntilMs.set(address, this.#options.ports.clock.monotonicMs() + AVOID_FOLLOWER_MS);
   }
 
   async #call(

@@ -188,7 +188,10 @@ export class QueryService implements Duty {
         'Unavailable',
         `this node has not received the group ${this.#host.group} yet; retry`,
       );
-    node.replica.features.ownership.assertReady();
+    if (!node.replica.features.ownership.isReady) {
+      const message = `the split that creates ${this.#host.group} has not finished; retry`;
+      throw createRefusal('Unavailable', message, { isImporting: true });
+    }
     switch (request.consistency) {
       case 'local':
         return undefined;
