@@ -7,6 +7,7 @@
  */
 export { DELIVER_METHOD, split } from './attach.js';
 export { Split } from './feature.js';
+export { isSessionItem } from './root.js';
 export type { NeighbourLink, SplitState } from './split-state.js';
 export { createChildSnapshot, readSplitState } from './split-section.js';
 export { listMessagesInFlight } from './in-flight.js';

@@ -4,6 +4,7 @@ import {
   canonicalEncode,
   type EventPosition,
   isSystemMachine,
+  type ItemPart,
   type MachineId,
   readPrincipal,
   type SessionId,
@@ -23,7 +24,7 @@ import type { Session } from '../../toolkit/state-machine/replica/sessions/sessi
 import { ShortageError } from '../../toolkit/state-machine/replica/common/shortage.js';
 import { NamedSubscriptions } from '../export/index.js';
 import { Pauses } from '../pauses/index.js';
-import type { EventItem, RootItem, Round, Settings, SharedSession } from './items.js';
+import type { EventItem, Item, RootItem, Round, Settings, SharedSession } from './items.js';
 import type { SplitGroup } from './split-group.js';
 
 /** The name of the queue of events to the parent: see `EventSink.isFull`. */
@@ -31,6 +32,13 @@ const TO_PARENT = 'parent';
 
 function toShared({ id, principal, timeoutMs }: Session): SharedSession {
   return [id, timeoutMs, principal && writePrincipal(new ByteWriter(), principal).finish()];
+}
+
+/** Whether a queued part is a whole item that opens or ends one session. */
+export function isSessionItem({ bytes, isLast, offset }: ItemPart): boolean {
+  if (offset > 0 || !isLast) return false;
+  const { kind } = canonicalDecode(bytes) as Item;
+  return kind === 'session-opened' || kind === 'session-ended';
 }
 
 /**

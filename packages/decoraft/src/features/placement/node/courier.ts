@@ -11,7 +11,7 @@ import {
 } from '../../../toolkit/protocol/index.js';
 import { decodeValue } from '../../../toolkit/rpc/index.js';
 import type { GroupStatus } from '../../../toolkit/server/index.js';
-import { DELIVER_METHOD, Split } from '../../split/index.js';
+import { DELIVER_METHOD, isSessionItem, Split } from '../../split/index.js';
 import type { ClusterView } from './cluster-view.js';
 
 /** The limits of one delivery, which is one entry of the receiver. */
@@ -19,6 +19,11 @@ const MAX_PARTS = 1_024;
 const MAX_BYTES = 2 * MAX_PART_BYTES;
 const TIMEOUT_MS = 5_000;
 const BACKOFF = { baseMs: 20, maxMs: 1_000 } as const;
+/**
+ * The pause after a delivery of sessions, during which the next ones gather. Every session enters every part, and each
+ * delivery is an entry in both groups. Without the pause, that work would grow with all visits on each node.
+ */
+const SESSIONS_PAUSE_MS = 50;
 /** The child takes all parts, but its split cannot finish yet. */
 const OTHER_RELEASES = 'it runs other releases of the entities';
 
@@ -145,6 +150,10 @@ export class Courier implements Duty {
     const { tables, through, waitsFor } = decodeValue(response) as Receipt;
     if (parts[0] && through < parts[0].number) return `it waits for ${waitsFor}`;
     await propose(node, { kind: 'split.confirm', group, lane, through, tables });
+    // The confirmation has removed the delivered parts from `outgoing`, and may have added the hand-over of a split.
+    const mayPause = parts.length > 0 && outgoing.length < MAX_PARTS;
+    if (mayPause && [...parts, ...outgoing].every(isSessionItem))
+      await sleep(this.#group.ports.clock, SESSIONS_PAUSE_MS, this.#view.closed);
     const { copy } = node.replica.get(Split).state;
     const isCopied = copy?.child.group === group && copy.hasBegun && !copy.cursor;
     return isCopied && tables !== node.replica.get(Split).tables ? OTHER_RELEASES : undefined;
