@@ -6,7 +6,7 @@
  * PostgreSQL. Processor times are those of all server processes, and the memory is that of Node.js. Needs Linux.
  */
 import { ok } from 'node:assert';
-import { readdirSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
@@ -15,13 +15,13 @@ import { freePeers } from '../../test/support/node-process.js';
 import { installPostgres, startPostgres } from '../application/postgres.js';
 import { Release } from '../application/release.js';
 import { Rig } from '../durable/rig.js';
+import { readCpuMs } from '../support/cpu.js';
 import { median } from '../support/quantiles.js';
 import { rounded } from '../support/rounded.js';
 import { createDecoraftSite, createSqlSite, type Site, type View } from './sites.js';
 import { Team } from './team.js';
 
 const VIEWS: readonly View[] = ['unguarded', 'guarded', 'personal'];
-const TICK_MS = 10;
 
 const { positionals, values } = parseArgs({
   allowPositionals: true,
@@ -97,22 +97,4 @@ async function measure(view: View, start: (rig: Rig) => Promise<Site>): Promise<
     'an idle second, ms of CPU': idle.cpuMs,
     'memory, MB': Number(/VmRSS:\s*(\d+)/.exec(status)![1]) / 1_024,
   };
-}
-
-/** Returns the processor time of these processes and their children. See proc_pid_stat(5) for the fields. */
-function readCpuMs(pids: readonly number[]): number {
-  const ticks = readdirSync('/proc').flatMap((name) => {
-    try {
-      const fields = readFileSync(`/proc/${name}/stat`, 'utf8')
-        .replace(/\(.*\)/, 'name')
-        .split(' ')
-        .map(Number);
-      const [pid = 0, , , parent = 0] = fields;
-      return pids.includes(pid) || pids.includes(parent) ? fields.slice(13, 17) : [];
-    } catch {
-      // The entry is not a process, or the process has ended.
-      return [];
-    }
-  });
-  return TICK_MS * ticks.reduce((sum, each) => sum + each, 0);
 }
