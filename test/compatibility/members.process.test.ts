@@ -54,7 +54,7 @@ it(
     const isActive = (name: string) => registry.activations.of(machineId(name)) !== undefined;
     await expect.poll(() => isActive('authMembers'), { timeout: 60_000 }).toBe(true);
     expect(isActive('boards')).toBe(false);
-    expect(JSON.stringify(await client.info())).toContain('the entities of authMembers');
+    expect(JSON.stringify(await client.info())).toContain('all copies in authMembers');
 
     // The commands of one connection keep their order.
     await using backend = await connect([node.address]);

@@ -42,6 +42,7 @@ import {
   readImage,
   subtract,
 } from './image.js';
+import { DerivedMirror } from './derived-mirror.js';
 import { type ClassOfMachine, LinkedKeys, listLinkedMachines } from './linked-keys.js';
 import { listEffects, NO_EFFECTS, type Output, Shadow } from './shadow.js';
 import type { InstanceChange } from '../../toolkit/state-machine/transaction/command.js';
@@ -149,6 +150,8 @@ export class Candidate {
   readonly machines = new Map<MachineId, RegisteredMachine>();
   readonly #options: CandidateOptions;
   readonly #shadow: Shadow;
+  /** Only a candidate that runs needs it. */
+  readonly #derived: DerivedMirror | undefined;
   readonly #tracked = new Map<string, Tracked>();
   /**
    * The last change, until it has been repeated. That cannot happen within the call that makes the change.
@@ -163,6 +166,7 @@ export class Candidate {
     const { releases = new Map<string, number>() } = options;
     this.#options = options;
     this.#shadow = new Shadow(replica, releases);
+    this.#derived = options.releases && new DerivedMirror(this.#shadow);
     for (const machine of this.#listFollowable())
       if (releases.size === 0 || releases.has(machine.name) || releases.has(getApplication(machine)))
         this.machines.set(machine.id, machine);
@@ -201,7 +205,12 @@ export class Candidate {
   *begin(actual: EntityReplica): Generator<void> {
     if (this.#options.releases) this.#sinceMs ||= Math.max(1, actual.time);
     this.#shadow.replica.limits.restore(actual.limits.current);
-    actual.commands.afterChange = ({ first }) => void (this.#change = first);
+    actual.commands.afterChange = ({ first, instances }) => {
+      this.#change = first;
+      for (const { machine } of instances)
+        this.#derived?.noteChange(actual, { machine: machine.id, key: machine.key });
+    };
+    yield* this.#mirrorDerived(actual);
     for (const tracked of this.#tracked.values()) if (holds(actual, tracked)) moveTo(actual, tracked);
     yield* this.followLinks(actual);
     for (const { id, version } of this.machines.values()) {
@@ -210,6 +219,17 @@ export class Candidate {
       if (active && active.activated.version !== version)
         yield* visitAll(actual, id, (address) => this.#track(actual, address));
     }
+  }
+
+  *#mirrorDerived(actual: EntityReplica): Generator<void> {
+    const derived = this.#derived;
+    if (!derived) return;
+    this.#shadow.adoptSettings(actual);
+    for (const machine of [...derived.machines].filter((id) => actual.machines.activations.of(id)))
+      for (const _ of visitAll(actual, machine, (address) => derived.noteChange(actual, address))) {
+        derived.update();
+        yield;
+      }
   }
 
   /** Mirrors the machines that the active releases link. Must follow each entry. Yields like {@link begin}. */
@@ -303,6 +323,7 @@ export class Candidate {
   ): void {
     const command = this.machines.has(call.machine) ? findCall(actual, call) : undefined;
     if (!command) return;
+    this.#derived?.update();
     const key = actual.entities.stores.has(call.machine) ? (command.args[0] as string) : undefined;
     const tracked = this.#find({ machine: call.machine, key });
     if (tracked?.part !== actual || !holds(actual, tracked)) return;
@@ -366,11 +387,13 @@ export class Candidate {
 
   /** Drops the copy of an erased entity, so that no report or plan has its data. */
   afterErasure(actual: EntityReplica, address: Address): void {
+    this.#derived?.noteChange(actual, address);
     if (this.machines.has(address.machine) && this.#forget(actual, address)) this.#track(actual, address);
   }
 
   /** Repeats the last change if it was not a command. Must be called after each entry. */
   flush(actual: EntityReplica): void {
+    this.#derived?.update();
     const change = this.#change;
     if (!change) return;
     const address = { machine: change.machine.id, key: change.machine.key };

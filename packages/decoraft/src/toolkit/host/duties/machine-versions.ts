@@ -431,8 +431,8 @@ export class MachineUpgradeCoordinator implements Duty {
 
 function listWaitsForCopies({ replica }: RaftNode): readonly Wait[] {
   return Array.from(listUnfilled(replica), ([application, machine]) => ({
-    what: `the entities of ${machine}, which the new release of ${application} reads`,
-    details: 'they are copied from older data once all nodes have this build, unless a hold or a pause is on',
+    what: `all copies in ${machine}`,
+    details: `the new release of ${application} reads them; they are made once all nodes have this build, unless a hold or a pause is on`,
   }));
 }
 
