@@ -52,6 +52,7 @@ export const PROBLEM_CODES = [
   'index-key-list',
   'ref-misplaced',
   'ref-to-root',
+  'ref-from-root',
   'parameter-destructured',
   'stream-parameter',
   'input-mismatch',

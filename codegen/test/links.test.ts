@@ -66,7 +66,8 @@ const PACKAGE = {
     export const isOwner = (id) => ref.exists(Owner, id);`,
 };
 
-function generateShop(partitioned: string) {
+/** @param others The value of `partitioned` in the classes that the shop reaches. */
+function generateShop(partitioned: string, others = "'root'") {
   const shop = `
     import { qry, ref, StateMachine } from 'decoraft';
     import { isOwner } from 'owners';
@@ -78,12 +79,19 @@ function generateShop(partitioned: string) {
       @qry hasOwner(): boolean { return isOwner(this.key); }
       @qry getKey(): string { return this.key; }
     }`;
-  return run(new Workspace({ ...PACKAGE, 'registry.machine.ts': REGISTRY, 'shop.machine.ts': shop }));
+  const files = Object.entries({ ...PACKAGE, 'registry.machine.ts': REGISTRY });
+  const reached = Object.fromEntries(files.map(([path, text]) => [path, text.replace("'root'", others)]));
+  return run(new Workspace({ ...reached, 'shop.machine.ts': shop }));
 }
 
 test('a partitioned class cannot reach the root, also not through a package', { tags: 'slow' }, () => {
   const problems = generateShop('true').problems.map(({ code, subject }) => `${code} ${subject}`);
   expect(problems).toEqual(['ref-to-root Shop.count', 'ref-to-root Shop.hasOwner']);
+});
+
+test('a class of the root cannot reach a partition', { tags: 'slow' }, () => {
+  const problems = generateShop("'root'", 'true').problems.map(({ code, subject }) => `${code} ${subject}`);
+  expect(problems).toEqual(['ref-from-root Shop.count', 'ref-from-root Shop.hasOwner']);
 });
 
 test('the calls of a package are links, which prevent a split without partitions', { tags: 'slow' }, () => {

@@ -163,6 +163,7 @@ async function startServer(project: Workspace): Promise<{ server: Running; url: 
       () => server.errors,
     );
   await expect.poll(probe, { interval: 1, timeout: 90_000 }).toBe(200);
+  expect(await (await fetch(`http://${web}/readyz`)).text()).toBe('OK');
   expect((await fetch(`http://${web}/api/auth/get-session`)).status).toBe(401);
   return { server, url: `http://${web}` };
 }

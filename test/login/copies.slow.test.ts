@@ -120,7 +120,7 @@ it('while the copies are paused, the nodes refuse a removed member, and no other
 });
 
 it('an erasure reaches the copies in all parts', async () => {
-  const { addTeam, authChanges, bob, listMembers, node } = await start();
+  const { ada, addTeam, authChanges, bob, listMembers, node } = await start();
   const teams = [await addTeam(), await addTeam(), await addTeam()];
   await node.splitGroup('boards');
   const admin = new ClusterAdmin({ addresses: [node.address], secret });
@@ -131,6 +131,10 @@ it('an erasure reaches the copies in all parts', async () => {
   for (const { id } of teams) expect(await listMembers(id)).toEqual([ADA]);
   await expect.poll(() => authChanges.byRevocation({ limit: 9 }), POLL).toMatchObject({ items: [] });
   for (const { id } of teams) expect(await listMembers(id)).toEqual([ADA]);
+
+  const { id } = teams[0]!;
+  await new Eraser(admin, { machine: 'authMembers', key: `${id}/${ada.id}` }).erase();
+  await expect.poll(() => listMembers(id), POLL).toEqual([ADA]);
 });
 
 it('an edit of a record reaches its copy, and an operator cannot change a copy', async () => {

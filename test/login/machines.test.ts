@@ -59,6 +59,14 @@ it('a class with partitions reads the copies of members, without a step of the c
   expect(() => boards.get('other').post()).toThrow('PermissionDenied');
 });
 
+it('copies a member whose name and roles are as long as a record allows', () => {
+  const boards = testMachine(entities(Board), { receivers: authMachines });
+  const [name, role] = ['漢'.repeat(60_000), Array(9_000).fill('member').join()];
+  testAuth(boards).addMember('ada', 'acme', role);
+  testAuth(boards).setRecord('user', 'ada', { name });
+  expect(boards.get('acme').members()).toEqual([`${name} <ada@example.org> ${role}`]);
+});
+
 it('IDs with a slash cannot pass for those of another member', () => {
   const boards = testMachine(entities(Board), { receivers: authMachines });
   testAuth(boards).addMember('x/eve', 'acme');

@@ -10,9 +10,15 @@ const TEXTS: Readonly<Record<Misuse['code'], Pick<Finding, 'message' | 'remedy'>
   },
   'ref-to-root': {
     message:
-      'reaches a class that stays in the root, but a split moves the partitions of this class elsewhere',
+      'reads the root, with ref() or through a package, but a split moves the partitions of this class elsewhere',
     remedy:
-      "Send a copy of that data to the partition in a message, or declare `partitioned = 'root'` here too. For the members of a team, import from '@decoraft/better-auth/teams'.",
+      "For the members of a team, with their names and addresses, import isMember, getMember and listMembers from '@decoraft/better-auth/teams'. Send other data to the partition in a message, or declare `partitioned = 'root'` here too.",
+  },
+  'ref-from-root': {
+    message:
+      'reads a class with partitions, with ref() or through a package, but a split leaves this class in the root',
+    remedy:
+      "If each entity belongs to one team or tenant, declare `partitioned = true`. Otherwise send a message, or read the login with '@decoraft/better-auth' in place of '/teams'.",
   },
   'partitioned-literal': {
     message: 'has a value that the generator cannot read',

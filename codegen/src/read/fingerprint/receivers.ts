@@ -8,7 +8,7 @@ import { unwrap } from './syntax.js';
 export interface ModuleReceiver {
   readonly className: string;
   readonly registeredName: string | undefined;
-  readonly staysInRoot: boolean;
+  readonly partitioned: CodeModel['partitioned'] | undefined;
 }
 
 const IMPORTS_REF = /\bimport\s*\{[^}]*\bref\b[^}]*\}\s*from\s*['"]decoraft['"]/;
@@ -32,7 +32,7 @@ export function listModuleReceivers(path: string, text: string): readonly Module
     ts.forEachChild(node, visit);
   }
   visit(ts.createSourceFile(path, text, ts.ScriptTarget.Latest, true));
-  const unknown = { className: UNKNOWN_LINK, registeredName: undefined, staysInRoot: false };
+  const unknown = { className: UNKNOWN_LINK, registeredName: undefined, partitioned: undefined };
   return receivers.length > 0 ? receivers : [unknown];
 }
 
@@ -44,7 +44,7 @@ function readReceiver(node: ts.ClassLikeDeclaration): ModuleReceiver | undefined
   return {
     className: ts.getNameOfDeclaration(node)?.getText() ?? UNKNOWN_LINK,
     registeredName,
-    staysInRoot: readPartitioned(findMember('partitioned')) === 'root',
+    partitioned: readPartitioned(findMember('partitioned')),
   };
 }
 

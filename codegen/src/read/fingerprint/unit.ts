@@ -1,7 +1,7 @@
 import { type Link, LIST_KEYS, RESUME, UNKNOWN_LINK } from 'decoraft/internal/protocol';
 import { ts } from 'ts-morph';
 import { digest } from '../../digest.js';
-import type { MisnamedCall, ServiceUse } from '../../model.js';
+import type { CodeModel, MisnamedCall, ServiceUse } from '../../model.js';
 import { findMisnamedCall, findMisnamedService, findRegistration } from '../name-reader.js';
 import { changesFirstArgument } from '../purity/mutations.js';
 import { findAssignment } from '../purity/syntax.js';
@@ -40,8 +40,8 @@ export class Unit implements Route {
   readonly defers: string[] = [];
   /** See `CodeModel.links`. */
   readonly links: Omit<Link, 'isLogged'>[] = [];
-  /** Whether one of the links leads to a class with `partitioned = 'root'`. */
-  reachesRoot = false;
+  /** The values of `partitioned` in the classes that the links lead to. */
+  readonly reachedPartitions = new Set<CodeModel['partitioned'] | undefined>();
   /** See `CodeModel.receiverNames`. */
   readonly receiverNames: string[] = [];
   readonly misnamedCalls: MisnamedCall[] = [];
@@ -320,7 +320,7 @@ export class Unit implements Route {
     if (sending) this.defers.push(`${symbol?.name ?? ''}.${name}`);
     else this.links.push({ receiver: symbol?.name ?? UNKNOWN_LINK, method });
     const partitioned = receiver && checker.getTypeAtLocation(receiver).getProperty('partitioned');
-    if (!sending && readPartitioned(partitioned?.valueDeclaration) === 'root') this.reachesRoot = true;
+    if (!sending) this.reachedPartitions.add(readPartitioned(partitioned?.valueDeclaration));
     const registeredName = this.#writeReceiver(call);
     if (!sending && registeredName !== undefined) this.receiverNames.push(registeredName);
     this.#tokens.push(`${verb} ${name} ${address.length}`);

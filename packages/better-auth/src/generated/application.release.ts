@@ -4,24 +4,21 @@ import * as external0 from 'decoraft';
 import * as external1 from 'decoraft/generated/server';
 import { Application } from 'decoraft/generated/server';
 import { read as release3_bda7d92de30b } from '../releases/0003-bda7d92de30b.release.js';
-import { read as release4_6028dcacd868 } from '../releases/0004-6028dcacd868.release.js';
-import { read as release5_eb759da8725a } from '../releases/0005-eb759da8725a.release.js';
+import { read as release7_88b292dbeee6 } from '../releases/0007-88b292dbeee6.release.js';
 import { read as part_7a7ea300cc78 } from '../releases/parts/auth-change-class.7a7ea300cc78.release.js';
 import { read as part_55ae4cb2afcb } from '../releases/parts/auth-change-machine-ts.55ae4cb2afcb.release.js';
 import { read as part_3593755420d4 } from '../releases/parts/auth-logouts-class.3593755420d4.release.js';
 import { read as part_dab392f3cfa3 } from '../releases/parts/auth-logouts-machine-ts.dab392f3cfa3.release.js';
-import { read as part_f24762df6f9f } from '../releases/parts/auth-member-class.f24762df6f9f.release.js';
-import { read as part_ea5418daa70b } from '../releases/parts/auth-member-machine-ts.ea5418daa70b.release.js';
+import { read as part_dd1f06c53d32 } from '../releases/parts/auth-member-class.dd1f06c53d32.release.js';
+import { read as part_b3b273540281 } from '../releases/parts/auth-member-machine-ts.b3b273540281.release.js';
 import { read as part_2544ce6593e6 } from '../releases/parts/auth-record-class.2544ce6593e6.release.js';
 import { read as part_30a9277e6610 } from '../releases/parts/auth-record-class.30a9277e6610.release.js';
 import { read as part_408315c58c1f } from '../releases/parts/auth-record-machine-ts.408315c58c1f.release.js';
 import { read as part_e455f4417806 } from '../releases/parts/auth-record-machine-ts.e455f4417806.release.js';
-import { read as part_1b42bcc9b2df } from '../releases/parts/auth-store-class.1b42bcc9b2df.release.js';
+import { read as part_4ba0c47c526b } from '../releases/parts/auth-store-class.4ba0c47c526b.release.js';
 import { read as part_58ed18ccb606 } from '../releases/parts/auth-store-class.58ed18ccb606.release.js';
-import { read as part_fdb87dcbf3e2 } from '../releases/parts/auth-store-class.fdb87dcbf3e2.release.js';
 import { read as part_32dc22710b76 } from '../releases/parts/auth-store-machine-ts.32dc22710b76.release.js';
 import { read as part_551535168339 } from '../releases/parts/auth-store-machine-ts.551535168339.release.js';
-import { read as part_fff6248350bc } from '../releases/parts/auth-store-machine-ts.fff6248350bc.release.js';
 import { read as part_2bb56a214eac } from '../releases/parts/constraints-ts.2bb56a214eac.release.js';
 import { read as part_9e3cda02359f } from '../releases/parts/constraints-ts.9e3cda02359f.release.js';
 import { read as part_1145f93a5be0 } from '../releases/parts/keys-ts.1145f93a5be0.release.js';
@@ -35,16 +32,15 @@ import { read as part_1482ee073186 } from '../releases/parts/search-ts.1482ee073
 
 export const application: Application = new Application({
   name: '@decoraft/better-auth',
-  id: 'eb759da8725a',
-  number: 5,
+  id: '88b292dbeee6',
+  number: 7,
   externals: {
     'decoraft': external0,
     'decoraft/generated/server': external1,
   },
   manifests: [
     release3_bda7d92de30b,
-    release4_6028dcacd868,
-    release5_eb759da8725a,
+    release7_88b292dbeee6,
   ],
   parts: {
     '3593755420d4': part_3593755420d4,
@@ -60,18 +56,16 @@ export const application: Application = new Application({
     '1482ee073186': part_1482ee073186,
     '32dc22710b76': part_32dc22710b76,
     '7a7ea300cc78': part_7a7ea300cc78,
-    'f24762df6f9f': part_f24762df6f9f,
+    'dd1f06c53d32': part_dd1f06c53d32,
     '30a9277e6610': part_30a9277e6610,
-    '1b42bcc9b2df': part_1b42bcc9b2df,
-    'ea5418daa70b': part_ea5418daa70b,
+    '4ba0c47c526b': part_4ba0c47c526b,
+    'b3b273540281': part_b3b273540281,
     '10eef68cd86d': part_10eef68cd86d,
     '1ab141522aad': part_1ab141522aad,
     '1145f93a5be0': part_1145f93a5be0,
     '2bb56a214eac': part_2bb56a214eac,
     '408315c58c1f': part_408315c58c1f,
     '55ae4cb2afcb': part_55ae4cb2afcb,
-    'fff6248350bc': part_fff6248350bc,
-    'fdb87dcbf3e2': part_fdb87dcbf3e2,
     '551535168339': part_551535168339,
   },
 });

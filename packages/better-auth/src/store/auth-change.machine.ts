@@ -45,7 +45,7 @@ export class AuthChange extends StateMachine {
 
   @cmd({ internal: true }) confirm(receipt: string): void {
     if (receipt === this.receipt) this.destroy();
-    // No change was pending, so an operator or an import has written the copy.
+    // No change was pending, so an operator or an import has written or erased the copy.
     else if (this.timer === undefined) this.begin(true);
   }
 

@@ -29,8 +29,9 @@ export class Licence extends StateMachine {
     return ref(Licence, 'licences', key).read().name;
   }
 
-  @qry hasBranch(key: string): boolean {
-    return ref.exists(Branch, 'branches', key);
+  /** The generator cannot tell that this name belongs to a class with partitions. */
+  @qry hasEntity(machine: string, key: string): boolean {
+    return ref.exists(Licence, machine, key);
   }
 }
 

@@ -73,7 +73,7 @@ it('their events and live results continue through a split, also over HTTP', asy
 
 it('reach no other class with ref, and no partition reaches them, even before a split', async () => {
   const { branches, licences } = await connect();
-  await expect(cluster.during(licences.get('acme').hasBranch('acme'))).rejects.toThrow(
+  await expect(cluster.during(licences.get('acme').hasEntity('branches', 'acme'))).rejects.toThrow(
     'licences stays in the root, but a split may move branches; send a message instead',
   );
   await expect(cluster.during(branches.get('acme').hasEntity('licences', 'acme'))).rejects.toThrow(

@@ -13,8 +13,11 @@ export class AuthMemberClient extends MachineClient {
 
   /** Only a type: call these on the result of `entities()`. */
   static readonly indexes?: {
-    /** @see {@link AuthMember.byAge} */
-    readonly byAge: IndexQuery<{ key: readonly [string, number]; value: TeamMember } | undefined>;
+    /**
+     * Has no value, because a long name would exceed its limit, and the copy would never arrive.
+     * @see {@link AuthMember.byAge}
+     */
+    readonly byAge: IndexQuery<{ key: readonly [string, number] } | undefined>;
   };
 
   /** @see {@link AuthMember.read} */

@@ -15,13 +15,13 @@ export const AuthMember: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   ...application.getFacts('AuthMember', {
-    id: '89c463201ac7',
+    id: '1e62b5cfee8f',
     fingerprint: {
       'command replace': 'd2e6b318d6d8',
       'field member': 'd25968d3a0f7',
-      hooks: 'cc570b997284',
-      'index byAge': '46a42355cb38',
-      bundle: '38d7a93a8eb5',
+      hooks: '418e3a833492',
+      'index byAge': 'c27d334486b9',
+      bundle: '4e254abe3c95',
     },
     declarations: {
       isPartitioned: true,
@@ -29,7 +29,7 @@ export const AuthMember: typeof Source = defineOperations(Source, TABLE, {
   }),
   isBuiltIn: true,
   sources: {
-    '../auth-member.machine.ts': '0d0beda5',
+    '../auth-member.machine.ts': '73de77b6',
   },
 });
 export type AuthMember = Source;

@@ -8,7 +8,7 @@ qry byAge($range: { prefix?: string | number | boolean | (string | number | bool
   number | boolean | (string | number | boolean)[]; max?: string | number | boolean | (string | number |
   boolean)[]; intersect?: (string | number | boolean | (string | number | boolean)[])[]; startsWith?: string;
   after?: string; through?: string; reverse?: boolean; maxScanned?: number;
-  limit: number }): { items: { entity: string; key: [string, number]; value: TeamMember }[]; next?: string }
+  limit: number }): { items: { entity: string; key: [string, number] }[]; next?: string }
 qry read(): TeamMember | undefined
 internal cmd replace(member: TeamMember | undefined, receipt: string): void
 type TeamMember = { id: string; userId: string; name: string; email: string; roles: string[];

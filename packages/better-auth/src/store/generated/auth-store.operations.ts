@@ -14,7 +14,7 @@ export const AuthStore: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   ...application.getFacts('AuthStore', {
-    id: '7df2eef97041',
+    id: 'a37ab428d2e9',
     fingerprint: {
       'command beginFilling': '10bc75de83b9',
       'command commit': '77b9e9c1cabc',
@@ -77,7 +77,7 @@ export const AuthStore: typeof Source = defineOperations(Source, TABLE, {
     migrations: [
       {
         from: 'bda7d92de30b',
-        by: '6028dcacd868',
+        by: 'self',
       },
     ],
   }),

@@ -60,6 +60,10 @@ export async function startWebServer(options: Options): Promise<void> {
   const app = express();
   app.set('trust proxy', TRUSTED_PROXIES);
   app.use('/api', createApi(options));
+  // A proxy then avoids a node that is cut off from the others.
+  app.get('/readyz', async (_request, response) => {
+    response.sendStatus((await fetch(`http://${nodeAddress}/readyz`, { method: 'HEAD' })).status);
+  });
   app.use(await servePage(cluster, 'pages', PAGE_FOLDER));
   app.use(handleError);
 
