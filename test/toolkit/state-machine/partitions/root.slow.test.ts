@@ -71,6 +71,14 @@ it('their events and live results continue through a split, also over HTTP', asy
   expect([visits, stream.values, live.current?.visits]).toEqual([[key, key], [key], [key]]);
 });
 
+it('a client that sends their keys to a part, as that of 1.0.0-rc.5 does, learns the remedy', async () => {
+  await cluster.split();
+  const part = (await cluster.connect()).group('chat--2');
+  await expect(cluster.during(LicenceClient.entities(part, 'licences').get(KEYS[3]!).read())).rejects.toThrow(
+    'stays in the group chat; reload the page, or upgrade Decoraft in the client',
+  );
+});
+
 it('reach no other class with ref, and no partition reaches them, even before a split', async () => {
   const { branches, licences } = await connect();
   await expect(cluster.during(licences.get('acme').hasEntity('branches', 'acme'))).rejects.toThrow(
