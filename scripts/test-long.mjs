@@ -42,6 +42,7 @@ const PARTS = {
     'npm run drill -- hosts',
     'npm run drill -- without',
     `npm run drill -- public ${size('--seconds 20 --visitors 500', '--seconds 300')}`,
+    `npm run drill -- starter --teams ${size(20, 50)}`,
     `npm run drill -- transfers --transfers ${size(20_000, 1_000_000)}`,
   ],
   stacks: [`npm run stacks${size(` -- ${QUICK_STACKS}`, '')}`],
