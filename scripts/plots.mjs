@@ -1,10 +1,10 @@
 /**
- * Draws the plots of `docs/reference/performance.md`. Each image there shows the table that follows it, so a
+ * Draws the plots of `docs/performance.md`. Each image there shows the table that follows it, so a
  * figure is recorded in one place only. With `--check`, writes nothing and fails if a plot is out of date.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 
-const PAGE = new URL('../docs/reference/performance.md', import.meta.url);
+const PAGE = new URL('../docs/performance.md', import.meta.url);
 const [TEAL, LIGHT_TEAL, GREY, LIGHT_GREY] = ['#0b7a70', '#5cc4b8', '#66707c', '#b9c0c8'];
 const SYSTEMS = { Decoraft: TEAL, etcd: GREY, Skeleton: LIGHT_GREY };
 

@@ -13,7 +13,7 @@ import { getProgramPath, TYPESCRIPT_FLAGS } from '../support/processes.js';
 const HELP = `npm run bench -- compare [${Object.keys(SECTIONS).join('] [')}] [--rounds=5] [--scale=1]
 
 Measures the named sections, or all in about forty minutes, and rewrites their tables and plots in
-docs/reference/performance.md. Installs the other systems below bench/:
+docs/performance.md. Installs the other systems below bench/:
 PostgreSQL comes from the PATH, from Debian's package, or through \`micromamba\`.
 etcd needs \`go\`, and Restate needs Linux with \`unshare\` and \`ip\`. Sick hosts need \`strace\`.
 

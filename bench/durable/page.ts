@@ -5,7 +5,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 export type Tables = Record<string, Record<string, string>[]>;
 
 const ROOT = new URL('../../', import.meta.url);
-const PAGE = 'docs/reference/performance.md';
+const PAGE = 'docs/performance.md';
 
 /** Replaces the table and the line of conditions after each plot of the page, and draws the plots again. */
 export function recordTables(tables: Tables, conditions: readonly string[]): void {

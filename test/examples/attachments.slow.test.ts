@@ -13,7 +13,7 @@ const BACKUP_RETENTION_MS = 7 * 86_400_000;
 it('a removed file stays in the bucket for as long as a restore can bring its record back', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'decoraft-attachments-'));
   onTestFinished(() => rmSync(folder, { recursive: true }));
-  const files = [...savedFiles('docs/guide/attachments.md')].filter(([path]) => path.endsWith('.machine.ts'));
+  const files = [...savedFiles('docs/data/attachments.md')].filter(([path]) => path.endsWith('.machine.ts'));
   await compileSamples(folder, new Map(files.map(([path, code]) => [path.replace('src/', ''), code])));
   const { machines } = await import(join(folder, 'dist/generated/server.js'));
   // oxlint-disable-next-line typescript/no-explicit-any -- The classes only exist while the test runs.

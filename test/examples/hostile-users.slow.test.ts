@@ -21,47 +21,47 @@ const DENIED = 'PermissionDenied';
 const PACKED = '../tooling/packed.process.test.ts';
 const ATTACHMENTS = '../rigs/stacks/attachments/check.mjs';
 const SAMPLES = new Map(listSamples());
-const EDITOR = 'guide/model-your-data.md: Person, Workspace, Note';
-const EXPENSE = 'guide/workflows.md: Budget, Expense';
+const EDITOR = 'data/entities.md: Person, Workspace, Note';
+const EXPENSE = 'workflows/write.md: Budget, Expense';
 
 /** The samples that another file attacks, with the title of that test. */
 const ATTACKED_ELSEWHERE: Record<string, [path: string, title: string]> = {
-  'guide/users.md: wallets.ts': [PACKED, 'wallets.ts'],
-  'guide/users.md: act-as.ts': [PACKED, 'act-as.ts'],
-  'guide/users.md: visitor.ts': [PACKED, 'visitor.ts'],
-  'reference/permissions.md: secure.ts': [PACKED, 'a token grants its roles'],
-  'concepts/security.md: await startNode({': [
+  'access/rules.md: wallets.ts': [PACKED, 'wallets.ts'],
+  'access/rules.md: act-as.ts': [PACKED, 'act-as.ts'],
+  'access/rules.md: visitor.ts': [PACKED, 'visitor.ts'],
+  'access/rules.md: secure.ts': [PACKED, 'a token grants its roles'],
+  'access/tokens.md: await startNode({': [
     '../../packages/decoraft/test/toolkit/rpc/security.slow.test.ts',
     'are selected from hundreds of groups by a mapping',
   ],
-  "operations/erase.md: import { Eraser } from 'decoraft/features/erasure';": [
+  "copies/erase.md: import { Eraser } from 'decoraft/features/erasure';": [
     '../features/erasure/erase.slow.test.ts',
     'a backend erases entities and runs',
   ],
-  'guide/compose-workflows.md: examples/agent/src/agent.machine.ts': ['agent.test.ts', 'a hostile user'],
-  'guide/attachments.md: Attachment': [ATTACHMENTS, 'neither exceed the limits'],
-  'guide/attachments.md: Project': [ATTACHMENTS, 'strangers and former members get no URL'],
-  'guide/attachments.md: Bucket': [ATTACHMENTS, 'nor fake or replace an upload'],
-  'guide/scheduler.md: Jobs': [
+  'workflows/compose.md: examples/agent/src/agent.machine.ts': ['agent.test.ts', 'a hostile user'],
+  'data/attachments.md: Attachment': [ATTACHMENTS, 'neither exceed the limits'],
+  'data/attachments.md: Project': [ATTACHMENTS, 'strangers and former members get no URL'],
+  'data/attachments.md: Bucket': [ATTACHMENTS, 'nor fake or replace an upload'],
+  'examples/scheduler/README.md: Jobs': [
     'demo.process.test.ts',
     'cannot be completed under the name of another worker',
   ],
-  'guide/shop.md: Show': ['shop.test.ts', 'cannot hold, release or buy a held seat'],
-  'guide/shop.md: Cart': ['shop.test.ts', 'cannot read a cart'],
-  'guide/shop.md: Order': ['shop.test.ts', 'cannot replace an order'],
-  'guide/shop.md: Declined, Payments': ['shop.test.ts', 'cannot keep seats with a card'],
-  'guide/shop.md: Checkout': ['shop.test.ts', 'cannot skip the charge'],
-  'guide/shop.md: Lobby': ['shop.test.ts', 'takes authors from tokens'],
+  'examples/shop/README.md: Show': ['shop.test.ts', 'cannot hold, release or buy a held seat'],
+  'examples/shop/README.md: Cart': ['shop.test.ts', 'cannot read a cart'],
+  'examples/shop/README.md: Order': ['shop.test.ts', 'cannot replace an order'],
+  'examples/shop/README.md: Declined, Payments': ['shop.test.ts', 'cannot keep seats with a card'],
+  'examples/shop/README.md: Checkout': ['shop.test.ts', 'cannot skip the charge'],
+  'examples/shop/README.md: Lobby': ['shop.test.ts', 'takes authors from tokens'],
 };
 
 /** These only sign in the users of an attacked sample, and have no rule themselves. */
 const CALLERS = [
-  'guide/login.md: const handbooks = testMachine(machines.handbooks(), { receivers: { ...machines, ...authMachines } });',
-  'guide/testing.md: wallet.test.ts',
-  'guide/shop.md: vite.config.ts',
-  'guide/workflows.md: expenses.ts',
-  'guide/workflows.md: expense-test.ts',
-  'stacks/nextjs.md: lib/server.ts',
+  'web/login.md: const handbooks = testMachine(machines.handbooks(), { receivers: { ...machines, ...authMachines } });',
+  'machines/testing.md: wallet.test.ts',
+  'examples/shop/README.md: vite.config.ts',
+  'workflows/write.md: expenses.ts',
+  'workflows/write.md: expense-test.ts',
+  'examples/nextjs/README.md: lib/server.ts',
 ];
 
 const attacked = new Set<string>();
@@ -125,7 +125,7 @@ attack(EXPENSE, 'a member cannot change the budget without a payment', async () 
   expect(budget.left()).toBe(1_000);
 });
 
-attack('reference/permissions.md: Club', 'a stranger only joins with a current invitation', () => {
+attack('access/rules.md: Club', 'a stranger only joins with a current invitation', () => {
   const clubs = open(entities(printed.Club), user('ada'));
   const club = clubs.get('c');
   club.found();
@@ -175,7 +175,7 @@ attack(EDITOR, 'only members reach the notes, and a removal takes effect at once
     expect(call).toThrow(DENIED);
 });
 
-attack('coming-from/postgresql.md: Purse', 'a user cannot take or create money', () => {
+attack('data/coming-from.md: Purse', 'a user cannot take or create money', () => {
   const options = { name: 'purses', principal: user('eve', 'cashier') };
   const purses: Printed = testMachine(entities(printed.Purse), options);
   const own = purses.get('eve');
@@ -189,7 +189,7 @@ attack('coming-from/postgresql.md: Purse', 'a user cannot take or create money',
   expect(own.balance()).toBe(6);
 });
 
-attack('guide/users.md: Posts', 'only an editor publishes, and not the post of another', () => {
+attack('access/rules.md: Posts', 'only an editor publishes, and not the post of another', () => {
   const posts = open(new printed.Posts(), user('ada', 'editor'));
   posts.publish('hello');
   posts.$principal = user('eve');
@@ -198,7 +198,7 @@ attack('guide/users.md: Posts', 'only an editor publishes, and not the post of a
   expect(() => posts.publish('hello')).toThrow('another author');
 });
 
-attack('guide/users.md: Concert', 'a visitor reads only what is announced, and cannot edit', () => {
+attack('access/rules.md: Concert', 'a visitor reads only what is announced, and cannot edit', () => {
   const concerts = open(entities(printed.Concert), user('ada', 'editor'));
   concerts.get('may').edit('Bach', true);
   concerts.get('june').edit('a surprise', false);
@@ -208,7 +208,7 @@ attack('guide/users.md: Concert', 'a visitor reads only what is announced, and c
   expect(() => concerts.get('june').edit('mine', true)).toThrow('Unauthenticated');
 });
 
-attack('guide/users.md: Wallet', 'a user cannot take or create coins', () => {
+attack('access/rules.md: Wallet', 'a user cannot take or create coins', () => {
   const wallets: Printed = testMachine(entities(printed.Wallet), { name: 'wallets', principal: user('eve') });
   const own = wallets.get('eve');
   expect(() => wallets.get('ada').tip('eve')).toThrow(DENIED);
@@ -218,7 +218,7 @@ attack('guide/users.md: Wallet', 'a user cannot take or create coins', () => {
   expect(() => own.tip('eve')).toThrow('no coins');
 });
 
-attack('guide/users.md: Team', 'a stranger cannot join or read a team', () => {
+attack('access/rules.md: Team', 'a stranger cannot join or read a team', () => {
   const teams = open(entities(printed.Team));
   teams.get('eve').invite('ada');
   expect(() => teams.get('ada').invite('eve')).toThrow(DENIED);
@@ -228,18 +228,18 @@ attack('guide/users.md: Team', 'a stranger cannot join or read a team', () => {
   expect(() => teams.get('eve').invite('mallory')).toThrow(DENIED);
 });
 
-attack('operations/erase.md: Profile, Email', 'a user cannot release the address of another', () => {
+attack('copies/erase.md: Profile, Email', 'a user cannot release the address of another', () => {
   const email = open(entities(printed.Email)).get('ada@example.com');
   expect(() => email.release('ada')).toThrow('internal');
 });
 
-attack('reference/permissions.md: Bill', 'a user cannot start or cancel a bill', () => {
+attack('access/rules.md: Bill', 'a user cannot start or cancel a bill', () => {
   const bill = open(entities(printed.Bill)).get('chess-1');
   expect(() => bill.start('eve')).toThrow(DENIED);
   expect(bill.cancel).toThrow(DENIED);
 });
 
-attack('guide/getting-started.md: Goal', 'a user reaches only the goal of her own team', () => {
+attack('web/starter.md: Goal', 'a user reaches only the goal of her own team', () => {
   const goals: Printed = testMachine(entities(printed.Goal), { name: 'goals', receivers: authMachines });
   testAuth(goals).addMember('eve', 'blue');
   goals.$principal = user('eve');
@@ -249,7 +249,7 @@ attack('guide/getting-started.md: Goal', 'a user reaches only the goal of her ow
     expect(call).toThrow(DENIED);
 });
 
-attack('guide/login.md: Handbook', 'only an owner writes, and only members read', () => {
+attack('web/login.md: Handbook', 'only an owner writes, and only members read', () => {
   const handbooks: Printed = testMachine(entities(printed.Handbook), { receivers: authMachines });
   testAuth(handbooks).addMember('eve', 'blue', 'member');
   handbooks.$principal = user('eve');
@@ -259,7 +259,7 @@ attack('guide/login.md: Handbook', 'only an owner writes, and only members read'
 });
 
 attack(
-  'guide/login.md: Talk',
+  'web/login.md: Talk',
   'only a current admin announces, and a visitor sees the upcoming talks',
   () => {
     const talks: Printed = testMachine(entities(printed.Talk), { receivers: authMachines });
@@ -277,12 +277,12 @@ attack(
   },
 );
 
-attack('guide/three-nodes.md: Counter', 'a user cannot change, read or follow it', () => {
+attack('start/three-nodes.md: Counter', 'a user cannot change, read or follow it', () => {
   const counter = open(new printed.Counter());
   for (const call of [() => counter.add(1), counter.current, counter.onChanged]) expect(call).toThrow(DENIED);
 });
 
-attack('guide/timers.md: Leases', 'a user cannot take or end a lease', () => {
+attack('machines/timers.md: Leases', 'a user cannot take or end a lease', () => {
   const leases = open(new printed.Leases());
   expect(() => leases.acquire('printer', 'eve', 1)).toThrow(DENIED);
   for (const call of [leases.holderOf, leases.onExpired]) expect(() => call('printer')).toThrow(DENIED);
@@ -291,7 +291,7 @@ attack('guide/timers.md: Leases', 'a user cannot take or end a lease', () => {
   expect(() => leases.expire('printer')).toThrow('internal');
 });
 
-attack('guide/indexes.md: Order', 'a user lists only its own orders, and changes none', () => {
+attack('data/indexes.md: Order', 'a user lists only its own orders, and changes none', () => {
   const orders = open(entities(printed.Order), user('root', 'decoraft:admin'));
   for (const customer of ['eve', 'evelyn']) orders.get(customer).place(customer, 100);
   orders.$principal = user('eve');
@@ -302,7 +302,7 @@ attack('guide/indexes.md: Order', 'a user lists only its own orders, and changes
   expect(() => orders.get('eve').place('eve', 1)).toThrow(DENIED);
 });
 
-attack('guide/indexes.md: Story, Backlog', 'a user filters and searches only within its team', () => {
+attack('data/indexes.md: Story, Backlog', 'a user filters and searches only within its team', () => {
   const receivers = { stories: entities(printed.Story) };
   const backlogs: Printed = testMachine(entities(printed.Backlog), { name: 'backlogs', receivers });
   const { stories } = backlogs.$receivers;
@@ -318,7 +318,7 @@ attack('guide/indexes.md: Story, Backlog', 'a user filters and searches only wit
   expect(() => stories.get('redder').save('red', details)).toThrow(DENIED);
 });
 
-attack('guide/dump.md: Customer', 'a user imports no profile, and reads only its own', () => {
+attack('copies/dump.md: Customer', 'a user imports no profile, and reads only its own', () => {
   const customers = open(entities(printed.Customer));
   expect(customers.get('eve').read()).toBeUndefined();
   expect(() => customers.get('eve').importOnce({ name: 'Eve', joined: new Date(0) })).toThrow(DENIED);
@@ -334,14 +334,14 @@ attack('reference/problems/state.md: Account', 'a user cannot credit itself, or 
   expect(accounts.get('ada').open).toThrow(DENIED);
 });
 
-attack('stacks/nextjs.md: Visits', 'a user only reads its own count', () => {
+attack('examples/nextjs/README.md: Visits', 'a user only reads its own count', () => {
   const visits = open(entities(printed.Visits));
   expect(visits.get('eve').current()).toBe(0);
   expect(() => visits.get('eve').add(1)).toThrow(DENIED);
   expect(visits.get('ada').current).toThrow(DENIED);
 });
 
-for (const route of ['stacks/nextjs.md: app/api/token/route.ts', 'concepts/security.md: // POST /api/token'])
+for (const route of ['examples/nextjs/README.md: app/api/token/route.ts', 'access/tokens.md: // POST /api/token'])
   attack(route, 'a token needs a login, and has no roles', async (code) => {
     // Without its imports, its export and its types, the route is a plain script.
     const script = `${code.replaceAll(/^import .*|^export |: Request|\b!/gm, '')} POST(request)`;
@@ -357,7 +357,7 @@ for (const route of ['stacks/nextjs.md: app/api/token/route.ts', 'concepts/secur
   });
 
 attack(
-  "reference/permissions.md: await startNode({ machines, roles: { 'prices.get': ['*'], locks: ['worker'] } });",
+  "access/rules.md: await startNode({ machines, roles: { 'prices.get': ['*'], locks: ['worker'] } });",
   'a user only reads prices',
   async (code) => {
     const cluster = await startWithOptions(code);
@@ -370,7 +370,7 @@ attack(
 );
 
 attack(
-  "concepts/security.md: await startNode({ machines, membership: true, roles: { locks: ['agent'], elections: ['coordinator'] } });",
+  "access/tokens.md: await startNode({ machines, membership: true, roles: { locks: ['agent'], elections: ['coordinator'] } });",
   'only agents take locks',
   async (code) => {
     const cluster = await startWithOptions(code);
@@ -384,7 +384,7 @@ attack(
 );
 
 attack(
-  'reference/quotas.md: await startNode({ machines, quotas: { connections: 8 } });',
+  'access/quotas.md: await startNode({ machines, quotas: { connections: 8 } });',
   'a user with the ID backend keeps its quotas',
   async (code) => {
     for (const call of code.split(/^(?=await )/m)) {

@@ -17,7 +17,7 @@ import { bundle } from '../web/bundle.js';
 import { chromiumFor, Page } from '../web/chromium.js';
 import { PageServer } from '../web/page-server.js';
 
-const TUTORIAL = 'docs/guide/shop.md';
+const TUTORIAL = 'examples/shop/README.md';
 const inRepository = (path: string): string => fileURLToPath(new URL(`../../${path}`, import.meta.url));
 
 afterEach(closeAll);

@@ -1,4 +1,4 @@
-/** Runs the commands of docs/operations/clocks.md against a single node, whose wall clock the test sets. */
+/** Runs the commands of docs/operations/faults.md against a single node, whose wall clock the test sets. */
 import { ReplicatedMap, ResultStore } from '@decoraft/collections';
 import { Cache, ReplicatedMapClient } from '@decoraft/collections/client';
 import { entities } from 'decoraft/server';
@@ -9,7 +9,7 @@ import { Jug } from '../features/dump/generated/operations.js';
 import { startCluster, useWorkspace, workspace } from '../features/dump/support.js';
 
 const HOUR_MS = 3_600_000;
-const PAGE = readFileSync(new URL('../../docs/operations/clocks.md', import.meta.url), 'utf8');
+const PAGE = readFileSync(new URL('../../docs/operations/faults.md', import.meta.url), 'utf8');
 const [ADVANCE, PAUSE, DUMP, IMPORT, RESUME] = PAGE.match(/(?<=^npx decoraft ).*/gm)!;
 
 const createCode = () => ({

@@ -9,8 +9,8 @@ import { PAGES, savedFiles } from '../support/documentation.js';
 import { freePeers, NodeProcess, until } from '../support/node-process.js';
 import { Project } from './project.js';
 
-const MIGRATIONS = 'docs/guide/migrations.md';
-const IMPORT = 'docs/guide/dump.md';
+const MIGRATIONS = 'docs/changes/migrations.md';
+const IMPORT = 'docs/copies/dump.md';
 const PRINTED_ADDRESS = '127.0.0.1:2101';
 const LIMIT_MS = 120_000;
 

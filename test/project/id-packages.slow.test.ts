@@ -1,4 +1,4 @@
-/** The table of packages in `docs/concepts/determinism.md`, on three nodes with a virtual clock, so that calls share their millisecond. */
+/** The table of packages in `docs/machines/determinism.md`, on three nodes with a virtual clock, so that calls share their millisecond. */
 import { readFileSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { VirtualCluster } from '../support/virtual-cluster.js';
@@ -89,7 +89,7 @@ afterAll(async () => {
   project.remove();
 });
 
-const page = readFileSync(new URL('../../docs/concepts/determinism.md', import.meta.url), 'utf8');
+const page = readFileSync(new URL('../../docs/machines/determinism.md', import.meta.url), 'utf8');
 const rows = Array.from(page.matchAll(/^\| (`.*?) +\| (right|refused) +\| (right|paused) +\|$/gm)).flatMap(
   ([, names = '', command, run]) =>
     Array.from(names.matchAll(/`(.+?)`/g), ([, name = '']) => ({ name, command, run })),

@@ -5,7 +5,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import { savedFiles } from '../support/documentation.js';
 import { Project } from './project.js';
 
-const GUIDE = savedFiles('docs/guide/timers.md');
+const GUIDE = savedFiles('docs/machines/timers.md');
 const WITH_INTL = "new Intl.DateTimeFormat('en-GB', { timeZone: 'Asia/Tokyo', hour: 'numeric' }).format(0)";
 
 const CLOCK = `import { cmd, qry, StateMachine } from 'decoraft';

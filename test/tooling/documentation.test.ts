@@ -27,7 +27,7 @@ const RUNBOOK = 'docs/operations/runbook.md';
 
 describe('the documentation', () => {
   it('names a test for each guarantee', () => {
-    const page = new URL('../../docs/concepts/guarantees.md', import.meta.url);
+    const page = new URL('../../docs/calls/guarantees.md', import.meta.url);
     const promises = readFileSync(page, 'utf8').split('## Each guarantee and its test')[1]!.match(/^- .*/gm)!;
     const unguarded = promises.filter((line) => {
       const [, path, title = ''] = /\[Test\]\((.+?)\)(?:: “(.+)”)?$/.exec(line) ?? [];
@@ -37,7 +37,7 @@ describe('the documentation', () => {
   });
 
   it('names a test for each feature that it compares with Temporal', () => {
-    const [features = ''] = PAGES.get('docs/coming-from/temporal.md')!.split('## Missing');
+    const [features = ''] = PAGES.get('docs/workflows/temporal.md')!.split('## Missing');
     const untested = features.match(/^\| (?!Feature|-).*/gm)!.filter((row) => {
       const [, path, title = ''] = /\[Test\]\(\.\.\/\.\.\/(.+?)\): “(.+)”/.exec(row) ?? [];
       return !path || !readFileSync(inRepository(path), 'utf8').includes(title);
@@ -137,11 +137,11 @@ describe('the documentation', () => {
     );
   });
 
-  it.each([...savedFiles('docs/guide/shop.md')])('shows the current shop example: %s', (path, text) => {
+  it.each([...savedFiles('examples/shop/README.md')])('shows the current shop example: %s', (path, text) => {
     expect(text).toBe(readFileSync(inRepository(`examples/shop/${path}`), 'utf8'));
   });
 
-  it.each([...savedFiles('docs/guide/scheduler.md')])('shows the current scheduler: %s', (path, text) => {
+  it.each([...savedFiles('examples/scheduler/README.md')])('shows the current scheduler: %s', (path, text) => {
     expect(text).toBe(readFileSync(inRepository(`examples/scheduler/${path}`), 'utf8'));
   });
 
@@ -157,7 +157,7 @@ describe('the documentation', () => {
     ['settings', 'docs/reference/options.md', DEFAULT_SETTINGS, checkNodeSettings],
     ['limits', 'docs/reference/options.md', defaultLimits, checkConnectionLimits],
     ['groupLimits', 'docs/reference/options.md', DEFAULT_GROUP_LIMITS, checkGroupLimitOptions],
-    ['quotas', 'docs/reference/quotas.md', DEFAULT_QUOTAS, (_quotas: object) => undefined],
+    ['quotas', 'docs/access/quotas.md', DEFAULT_QUOTAS, (_quotas: object) => undefined],
   ])('lists all %s that an application may set, with their defaults', (_, path, defaults, check) => {
     const page = PAGES.get(path) ?? '';
     const wrong = Object.entries(defaults).filter(([name, value]) => {

@@ -237,7 +237,7 @@ it('the counter example counts, and keeps its value after a restart', async () =
 });
 
 it('a node runs from a bundle with the documented flags', async () => {
-  const page = readFileSync(new URL('../../docs/reference/deployment.md', import.meta.url), 'utf8');
+  const page = readFileSync(new URL('../../docs/operations/nodes.md', import.meta.url), 'utf8');
   await run('sh', '-c', /^npx esbuild .*/m.exec(page)?.[0] ?? 'false');
   expect(await run(process.execPath, 'bundle.mjs')).toContain('current is 3');
 });
@@ -370,7 +370,7 @@ it('a file is sent to a node', async () => {
 it('the package has the files that the documentation names in node_modules', () => {
   const paths = [...PAGES.values()].join().match(/node_modules\/@?decoraft\/[\w./-]+\.\w+/g)!;
   expect(paths.filter((path) => !existsSync(join(project, path)))).toEqual([]);
-  expect(existsSync(join(project, 'node_modules/decoraft/docs/guide/install.md'))).toBe(true);
+  expect(existsSync(join(project, 'node_modules/decoraft/docs/start/install.md'))).toBe(true);
 });
 
 describe('a new project', () => {

@@ -159,7 +159,7 @@ export function describeNewReleases(written: readonly string[], cwd: string): re
     .map(
       (path) =>
         `The migration needs the previous code, which is now the release ${relative(cwd, path)}. Commit it. ` +
-        'To start over instead, see "Changes to a machine that has data" in docs/guide/generator.md.',
+        'To start over instead, see "Changes to a machine that has data" in docs/machines/classes.md.',
     );
 }
 

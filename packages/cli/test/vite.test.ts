@@ -67,8 +67,8 @@ describe('vite build', () => {
     expect(workspace.has('generated')).toBe(false);
   });
 
-  test('works with the configuration in docs/guide/generator.md', async () => {
-    const guide = readFileSync(new URL('../../../docs/guide/generator.md', import.meta.url), 'utf8');
+  test('works with the configuration in docs/machines/classes.md', async () => {
+    const guide = readFileSync(new URL('../../../docs/machines/classes.md', import.meta.url), 'utf8');
     const [, config = ''] = /<!-- file: vite\.config\.ts -->\n+```ts\n([^]*?)```/.exec(guide) ?? [];
     const workspace = createPage({ 'a.machine.ts': machine('A'), 'vite.config.ts': config });
     await build({ root: workspace.root, logLevel: 'silent', build: { write: false } });

@@ -1,5 +1,5 @@
 /**
- * The compiler decides which values have a type, and nodes must agree. `docs/concepts/values.md` lists the
+ * The compiler decides which values have a type, and nodes must agree. `docs/machines/values.md` lists the
  * exceptions. `DECORAFT_TEST_SCALE=25` draws 5,000 types.
  */
 import { isPlainObject } from 'decoraft/internal/protocol';

@@ -5,7 +5,7 @@ import { compile } from './judge.js';
 import { PAGES } from '../../support/documentation.js';
 import { MachineProject } from './machine-project.js';
 
-const SECTION = PAGES.get('docs/concepts/values.md')!.split('\n## Checks of types')[1]!.split('\n## ')[0]!;
+const SECTION = PAGES.get('docs/machines/values.md')!.split('\n## Checks of types')[1]!.split('\n## ')[0]!;
 const NOTHING = 'nothing';
 
 /** A type, an argument, and the value that the command receives; by default, the argument. */

@@ -220,7 +220,7 @@ it('runs the commands of the guide', async () => {
   workspace.write('orders.csv', 'buyer,id,euros\nada,1,0.05\n');
   workspace.write('shop.items.csv', '_row,name\ntea,Tea\n');
   await decoraft('import shop.items.csv');
-  const lines = PAGES.get('docs/guide/dump.md')!.matchAll(
+  const lines = PAGES.get('docs/copies/dump.md')!.matchAll(
     /^npx decoraft ([^"#\n]+)(?:"(.*)")?(?: > (.*))?/gm,
   );
   let output = '';

@@ -76,7 +76,7 @@ export class Urn extends StateMachine {
   }
 }
 
-/** The users of `docs/guide/dump.md`. */
+/** The users of `docs/copies/dump.md`. */
 export class Patron extends StateMachine {
   joined = new Date(0);
   orders = table<string, { cents: number }>();

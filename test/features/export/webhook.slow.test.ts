@@ -71,7 +71,7 @@ async function deliverOneEvent(...replies: Reply[]) {
   await subscription.create();
   await visits.add(1);
 
-  const recipe = savedFiles('docs/guide/export.md')
+  const recipe = savedFiles('docs/copies/export.md')
     .get('src/to-webhook.ts')!
     .replaceAll(/^import .*/gm, '')
     .replace(':3171', `:${(receiver.address() as AddressInfo).port}`);

@@ -362,7 +362,7 @@ it.each(seeds(2))(
       if (getRunning().length === 4 || random() < 0.5) returning.push(lost);
       await stop(lost, ...moving);
       if (random() < 0.5) cluster.loseDisk(lost);
-      // Some member stays visible: see the limits in docs/reference/deployment.md.
+      // Some member stays visible: see the limits in docs/operations/nodes.md.
       for (const id of [...moving, ...returning]) await startAnywhere(id);
     }
   },

@@ -16,7 +16,7 @@ it(
   { tags: 'long' },
   async () => {
     const { a: address = '' } = await freePeers(['a']);
-    const [, drill = ''] = /^## Drill.*\n([^]*?)^## /m.exec(PAGES.get('docs/operations/restore.md')!)!;
+    const [, drill = ''] = /^## Drill.*\n([^]*?)^## /m.exec(PAGES.get('docs/copies/backups.md')!)!;
     const compilerOptions = {
       target: 'es2022',
       module: 'nodenext',

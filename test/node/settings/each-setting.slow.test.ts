@@ -191,7 +191,7 @@ async function check(
   variables: Variables = {},
 ): Promise<void> {
   if (outcome === 'deliberate') {
-    const page = readFileSync(join(REPOSITORY, 'docs/reference/deployment.md'), 'utf8');
+    const page = readFileSync(join(REPOSITORY, 'docs/operations/nodes.md'), 'utf8');
     expect(/^### Mistakes that a node cannot detect$[^#]*/m.exec(page)?.[0]).toContain(`\`${name}\``);
   } else if (outcome === 'refuses') {
     const starting = startWith(options, variables).then((node) => node.close());

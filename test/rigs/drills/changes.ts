@@ -1,6 +1,6 @@
 /**
  * `npm run drill -- changes [--issues 50000]`: three processes run an issue tracker with one large tenant and ten small
- * ones. Users sign up, edit issues and watch live lists, while the five changes of `docs/guide/migrations.md` happen.
+ * ones. Users sign up, edit issues and watch live lists, while the five changes of `docs/changes/migrations.md` happen.
  * The leader is killed during each. No call may fail, no list may show an error, and the data must equal a model.
  *
  * The table has the time of each step, and the latency of the other tenants' calls. A deployment includes its rolling

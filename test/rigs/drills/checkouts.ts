@@ -154,7 +154,7 @@ function runs(line: string): Promise<string> {
   return project.decoraft(`work runs ${line} --addresses ${addresses.join()}`);
 }
 
-/** Deploys the bug and its correction, and follows `docs/operations/runs.md`. */
+/** Deploys the bug and its correction, and follows `docs/workflows/runs.md`. */
 async function repairBadRelease(client: Cluster, builds: readonly string[]): Promise<void> {
   await deploy(builds, BAD_RELEASE);
   const repair = async (): Promise<void> => {

@@ -205,7 +205,7 @@ async function measureProbes(nodes: Deployment, role: 'leader' | 'follower'): Pr
   );
 }
 
-/** The procedure in docs/operations/restore.md. */
+/** The procedure in docs/copies/backups.md. */
 async function backUpAndRestore(nodes: Deployment): Promise<void> {
   const [instance, volume] = [nodes.describe(0), nodes.getVolume(0)];
   const folder = `${volume}.backup`;

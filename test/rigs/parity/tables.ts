@@ -43,7 +43,7 @@ export function readComparisons(): ReadonlyMap<string, readonly string[]> {
       if (page.startsWith('docs/machines/'))
         return /^(Compared with|Coming from|In each framework)/.test(section);
       // The rows of that page name their tests instead, which `documentation.test.ts` checks.
-      return page.startsWith('docs/coming-from/') && page !== 'docs/coming-from/temporal.md';
+      return page.startsWith('docs/coming-from/') && page !== 'docs/workflows/temporal.md';
     });
     return [page, sections.flatMap(parseRows)] as const;
   });

@@ -1,4 +1,4 @@
-/** The source of `docs/guide/export.md`, and the faults that each of its recipes must survive. */
+/** The source of `docs/copies/export.md`, and the faults that each of its recipes must survive. */
 import { connect, listNamedSubscriptions } from 'decoraft/client';
 import { operationId } from 'decoraft/internal/protocol';
 import { createSecret } from 'decoraft/server';
@@ -15,7 +15,7 @@ const ACCOUNTS = 100;
 
 /** Call it at the top of a `check.mjs`. @param ports Further ports that the recipe or its server needs. */
 export async function createBank(ports) {
-  const bank = new Bank(await createReader('docs/guide/export.md', { ports: [...PORTS, ...ports] }));
+  const bank = new Bank(await createReader('docs/copies/export.md', { ports: [...PORTS, ...ports] }));
   after(() => bank.close());
   return bank;
 }

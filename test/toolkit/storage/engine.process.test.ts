@@ -14,7 +14,7 @@ it('the lock file has one version of RocksDB, for all platforms', () => {
   const locked = Object.entries<{ version: string }>(JSON.parse(read('package-lock.json')).packages);
   const found = locked.filter(([path]) => path.includes(ENGINE)).map(([, entry]) => entry.version);
   expect(found).toEqual(Array.from({ length: 9 }, () => version));
-  expect(read('docs/guide/install.md')).toContain(`${ENGINE}-linux-x64-glibc@${version}`);
+  expect(read('docs/start/install.md')).toContain(`${ENGINE}-linux-x64-glibc@${version}`);
 });
 
 /** Prints whether RocksDB is loaded: after a start and a restart without entities, and then with them. */

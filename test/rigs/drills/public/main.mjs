@@ -29,7 +29,7 @@ const { values } = parseArgs({
     visitors: { type: 'string', default: '2000' },
   },
 });
-const guide = await createReader('docs/guide/getting-started.md');
+const guide = await createReader('docs/web/starter.md');
 const deploy = await createReader('docs/operations/deploy.md', {
   ports: [2101, 2102, 2103, 3001, 3002, 3003],
 });

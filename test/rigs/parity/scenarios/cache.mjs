@@ -2,7 +2,7 @@ import { Cache } from '@decoraft/collections/client';
 import { webSocketDialer } from 'decoraft/internal/rpc';
 import { createRecorder, findMethods, Gate, sleep, until } from '../observe.mjs';
 
-export const pages = ['docs/machines/cache.md'];
+export const pages = ['docs/jobs/cache.md'];
 
 /** `open` returns the cache of another process. */
 export const setUp = {

@@ -3,7 +3,7 @@ import { fileURLToPath } from 'node:url';
 import { Cron } from '@decoraft/collections/client';
 import { createRecorder, findMethods, Gate, outcome, sleep, until } from '../observe.mjs';
 
-export const pages = ['docs/machines/cron.md'];
+export const pages = ['docs/jobs/cron.md'];
 
 /** `start` returns the scheduler of another process: a copy of the module, or a connection. */
 export const setUp = {

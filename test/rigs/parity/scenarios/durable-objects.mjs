@@ -6,7 +6,7 @@ import { startNode } from 'decoraft/server';
 import { TallyClient } from '../generated/tally.client.js';
 import { createRecorder, sleep, until } from '../observe.mjs';
 
-export const pages = ['docs/coming-from/durable-objects.md'];
+export const pages = ['docs/data/coming-from.md'];
 
 export const setUp = {
   async theirs(world) {

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { LeaderElection, ReplicatedMapClient } from '@decoraft/collections/client';
 import { TallyClient } from '../generated/tally.client.js';
 import { CLI, collect, createRecorder, sleep, until } from '../observe.mjs';
-export const pages = ['docs/coming-from/etcd.md'];
+export const pages = ['docs/coordination/etcd.md'];
 
 export const setUp = {
   async theirs(world) {

@@ -9,7 +9,7 @@ import session from 'express-session';
 import Fastify from 'fastify';
 import { until } from '../observe.mjs';
 
-export const pages = ['docs/machines/http.md'];
+export const pages = ['docs/jobs/api.md'];
 
 /** Each scenario returns its observations for Express and for Fastify. */
 export const setUp = {

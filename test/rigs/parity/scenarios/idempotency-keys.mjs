@@ -1,7 +1,7 @@
 import { IdempotencyKeys } from '@decoraft/collections/client';
 import { Gate, sleep } from '../observe.mjs';
 
-export const pages = ['docs/machines/idempotency-keys.md'];
+export const pages = ['docs/jobs/api.md'];
 
 const CONFLICTS = { REQUEST_IN_PROGRESS: 'pending', IDEMPOTENCY_FINGERPRINT_MISSMATCH: 'mismatch' };
 

@@ -1,7 +1,7 @@
 import { Lock } from '@decoraft/collections/client';
 import { Gate, sleep, until } from '../observe.mjs';
 
-export const pages = ['docs/machines/lock.md'];
+export const pages = ['docs/coordination/locks.md'];
 
 /** `isFree` tries a lock from another client, without waiting. */
 export const setUp = {

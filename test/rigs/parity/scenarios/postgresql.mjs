@@ -1,4 +1,4 @@
-export const pages = ['docs/coming-from/postgresql.md'];
+export const pages = ['docs/data/coming-from.md'];
 
 export const setUp = { theirs: () => ({}), ours: () => ({}) };
 

@@ -2,7 +2,7 @@ import { fileURLToPath } from 'node:url';
 import { Cron, Queue, UnrecoverableError } from '@decoraft/collections/client';
 import { collect, createRecorder, findMethods, Gate, outcome, sleep, until } from '../observe.mjs';
 
-export const pages = ['docs/machines/queue.md'];
+export const pages = ['docs/jobs/queue.md'];
 
 /** `work` starts a worker, and returns a function that stops it. */
 export const setUp = {

@@ -4,7 +4,7 @@ import { rateLimit } from '@decoraft/collections/express';
 import express from 'express';
 import { findMethods, outcome, sleep } from '../observe.mjs';
 
-export const pages = ['docs/machines/rate-limiter.md'];
+export const pages = ['docs/jobs/api.md'];
 
 /** `take` returns whether a request is allowed, or `'error'`. `cut` makes the store unreachable. */
 export const setUp = {

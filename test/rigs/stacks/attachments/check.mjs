@@ -17,7 +17,7 @@ const TEXT = '<script>alert(1)</script>';
 
 // The reader copies the AWS variables that the store sets.
 const store = await startS3();
-const reader = await createReader('docs/guide/attachments.md');
+const reader = await createReader('docs/data/attachments.md');
 const { a: address } = await freePeers(['a']);
 const secret = createSecret();
 const clusters = [];

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { createReader } from '../reader.mjs';
 
-const reader = await createReader('docs/guide/nightly-job.md', {
+const reader = await createReader('docs/jobs/cron.md', {
   ports: [2181, 2182, 2183, 3001, 3002, 3003],
 });
 

@@ -6,7 +6,7 @@ import { quote, ROOT } from '../../../../scripts/workspace.mjs';
 import { freePeers, until } from '../../../support/node-process.js';
 import { createReader } from '../reader.mjs';
 
-const reader = await createReader('docs/guide/http.md', { ports: [2100] });
+const reader = await createReader('docs/calls/http.md', { ports: [2100] });
 const here = (name) => quote(join(import.meta.dirname, name));
 const address = `127.0.0.1:${reader.port(2100)}`;
 const python = join(reader.cwd, 'python');

@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { freePeers } from '../../../support/node-process.js';
 import { createReader } from '../reader.mjs';
 
-const reader = await createReader('docs/machines/keyv.md', { ports: [2194] });
+const reader = await createReader('docs/jobs/cache.md', { ports: [2194] });
 
 void test('cache-manager loads a value once, and finds it after a restart', async () => {
   await reader.follow('Install');

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { createReader } from '../reader.mjs';
 
-const reader = await createReader('docs/stacks/nestjs.md', { ports: [2100, 2199, 3000] });
+const reader = await createReader('examples/nestjs/README.md', { ports: [2100, 2199, 3000] });
 reader.env.DECORAFT_LISTEN = `127.0.0.1:${reader.port(2100)}`;
 let application;
 

@@ -8,7 +8,7 @@ import { until } from '../../../support/node-process.js';
 import { findChromium, Page } from '../../../web/chromium.js';
 import { createReader } from '../reader.mjs';
 
-const reader = await createReader('docs/stacks/nextjs.md', { ports: [2100, 3000] });
+const reader = await createReader('examples/nextjs/README.md', { ports: [2100, 3000] });
 // `create-next-app --yes` would repeat the choices of its last run on this computer.
 Object.assign(reader.env, { NEXT_TELEMETRY_DISABLED: '1', XDG_CONFIG_HOME: reader.cwd });
 const url = `http://localhost:${reader.port(3000)}`;

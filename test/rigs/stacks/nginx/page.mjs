@@ -1,4 +1,4 @@
-/** A page with a login, as in `docs/concepts/security.md`. It records all that it shows. */
+/** A page with a login, as in `docs/access/tokens.md`. It records all that it shows. */
 import { useCommand, useConnection, useEvent, useLive, useLiveList, useSuspenseLive } from '@decoraft/react';
 import { connect } from 'decoraft/client';
 import { Component, createElement, Suspense, useState } from 'react';

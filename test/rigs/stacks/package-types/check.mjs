@@ -7,7 +7,7 @@ import { Project } from 'ts-morph';
 import { freePeers } from '../../../support/node-process.js';
 import { createReader } from '../reader.mjs';
 
-const reader = await createReader('docs/concepts/values.md');
+const reader = await createReader('docs/machines/values.md');
 const rows = reader.table('Types of packages');
 const TSC = 'npx tsc --pretty false --noUnusedLocals false';
 

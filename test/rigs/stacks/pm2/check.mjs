@@ -8,7 +8,7 @@ import { test } from 'node:test';
 import { until } from '../../../support/node-process.js';
 import { createReader } from '../reader.mjs';
 
-const reader = await createReader('docs/stacks/pm2.md', { ports: [2100, 3000] });
+const reader = await createReader('examples/pm2/README.md', { ports: [2100, 3000] });
 // A daemon of its own, which outlives the commands that start it.
 reader.env.PM2_HOME = join(reader.cwd, 'pm2');
 reader.env.PM2_DISABLE_VERSION_CHECK = 'true';

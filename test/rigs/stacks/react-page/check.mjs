@@ -13,7 +13,7 @@ const TITLES = ['Book the room', 'Write the announcement', 'Order the cake', 'Re
 const RELEASE = `document.querySelector('meta[name=decoraft-release]').content`;
 const [ROOM, ANNOUNCEMENT, CAKE, DEMO] = TITLES;
 
-const guide = await createReader('docs/guide/getting-started.md', { ports: [2100, 3000] });
+const guide = await createReader('docs/web/starter.md', { ports: [2100, 3000] });
 const deploy = await createReader('docs/operations/deploy.md', {
   ports: [2101, 2102, 2103, 3001, 3002, 3003],
 });

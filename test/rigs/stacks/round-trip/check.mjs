@@ -18,7 +18,7 @@ const TEXTS = [
   '{é,🦀}\u0001\u0002\u2028',
 ];
 
-const reader = await createReader('docs/guide/postgresql-round-trip.md', { ports: [2160, 3000, 5432] });
+const reader = await createReader('examples/realworld/postgresql.md', { ports: [2160, 3000, 5432] });
 
 /** Copies the built example into the reader's clone, and gives it free ports. */
 function copyExample() {

@@ -19,7 +19,7 @@ const TOOLS = `bun@1.5 deno@2.9 esbuild vite@8 webpack@5 webpack-cli ts-loader t
 const SECRET = { DECORAFT_SECRET: 'T0kq7nY2vXh5LrB8cWd1ZsF4gJm9PaE6uNi3oKyQxVw' };
 const FIRST_RESULT = 'counts 1 1, event 10';
 
-const reader = await createReader('docs/stacks/runtimes.md');
+const reader = await createReader('docs/operations/runtimes.md');
 const root = join(reader.cwd, '../project');
 reader.env.PATH = join(root, 'node_modules/.bin') + delimiter + reader.env.PATH;
 reader.env.DENO_NO_UPDATE_CHECK = reader.env.DO_NOT_TRACK = '1';

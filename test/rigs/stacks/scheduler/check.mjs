@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { until } from '../../../support/node-process.js';
 import { createReader } from '../reader.mjs';
 
-const reader = await createReader('docs/guide/scheduler.md', { ports: [2101, 2102, 2103] });
+const reader = await createReader('examples/scheduler/README.md', { ports: [2101, 2102, 2103] });
 let nodes;
 let workers;
 

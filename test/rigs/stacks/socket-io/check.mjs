@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { io } from 'socket.io-client';
 import { createReader } from '../reader.mjs';
 
-const reader = await createReader('docs/machines/socket-io.md', {
+const reader = await createReader('docs/jobs/socket-io.md', {
   ports: [2191, 2192, 2193, 3011, 3012, 3013],
 });
 

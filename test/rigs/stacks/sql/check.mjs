@@ -8,7 +8,7 @@ import { createReader } from '../reader.mjs';
 
 const ANSWERS = new URL('../../../features/dump/postgresql-answers.json', import.meta.url);
 
-const reader = await createReader('docs/guide/dump.md', { ports: [5432] });
+const reader = await createReader('docs/copies/dump.md', { ports: [5432] });
 
 const quote = (text) => `'${text.replaceAll("'", "''")}'`;
 

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { createReader } from '../reader.mjs';
 
-const reader = await createReader('docs/guide/schemas.md', { ports: [2191] });
+const reader = await createReader('docs/machines/values.md', { ports: [2191] });
 const MACHINE = 'src/users.machine.ts';
 const readHere = (name) => readFileSync(join(import.meta.dirname, name), 'utf8');
 

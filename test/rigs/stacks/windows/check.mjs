@@ -13,7 +13,7 @@ import { createReader } from '../reader.mjs';
 const HOME = 'José (home)';
 const JOURNEY = join(import.meta.dirname, 'journey.mjs');
 
-const reader = await createReader('docs/stacks/runtimes.md', { ports: [2101] });
+const reader = await createReader('docs/operations/runtimes.md', { ports: [2101] });
 const tools = resolve(process.env.WINDOWS_TOOLS ?? join(reader.cwd, 'tools'));
 /** The drive letter is in lower case, as VS Code passes it. */
 const toWindows = (path) => `z:${resolve(reader.cwd, path).replaceAll('/', '\\')}`;

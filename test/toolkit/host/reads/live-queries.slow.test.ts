@@ -266,7 +266,7 @@ it('a lagging node sends no older value, and updates its live queries when it in
 
 /** Loads the code block of the guide that exports a function. */
 async function loadSnippet<Snippet>(name: string): Promise<Snippet> {
-  const blocks = PAGES.get('docs/guide/web-apps.md')!.split(/```(?:ts)?/);
+  const blocks = PAGES.get('docs/web/pages.md')!.split(/```(?:ts)?/);
   const folder = join(import.meta.dirname, '../../../../.decoraft-test');
   const path = join(folder, `${name}.ts`);
   mkdirSync(folder, { recursive: true });

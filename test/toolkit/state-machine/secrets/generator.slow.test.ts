@@ -44,7 +44,7 @@ it(
   'the releases in the guide turn a string into a secret, and serve the old client',
   { tags: 'long' },
   async () => {
-    const page = readFileSync(new URL('../../../../docs/guide/secrets.md', import.meta.url), 'utf8');
+    const page = readFileSync(new URL('../../../../docs/data/secrets.md', import.meta.url), 'utf8');
     const project = new Project({ 'integration.machine.ts': '', 'program.ts': PROGRAM });
     onTestFinished(() => project.remove());
     const programs: Program[] = [];

@@ -24,7 +24,7 @@ export function createAuth(cluster: Cluster, { origin, cookieSecret, mailer }: O
     baseURL: origin,
     secret: cookieSecret,
     database: decoraftAdapter(cluster),
-    // No user can choose her role. guide/login.md shows how to make an admin in the console.
+    // No user can choose her role. web/login.md shows how to make an admin in the console.
     user: { additionalFields: { role: { type: 'string', defaultValue: 'user', input: false } } },
     verification: { additionalFields: { isInDoubt: { type: 'boolean', required: false } } }, // See reset.ts.
     emailAndPassword: {

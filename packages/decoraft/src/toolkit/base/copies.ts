@@ -26,6 +26,6 @@ export function assertSameCopy(value: unknown, name: string): void {
   throw new DecoraftError(
     'InvalidArgument',
     `two copies of decoraft are loaded: ${name} comes from ${other.locate()}, but was passed to ${locateCopy()}; ` +
-      'keep only one, see "Two copies of Decoraft" in docs/guide/install.md',
+      'keep only one, see "Two copies of Decoraft" in docs/start/install.md',
   );
 }

@@ -1,6 +1,6 @@
 /**
  * The one set of values for arguments, state, results, events, timers, messages and the data of errors: all
- * primitives except symbols, and the objects of {@link getDataKind}. See `docs/concepts/values.md`.
+ * primitives except symbols, and the objects of {@link getDataKind}. See `docs/machines/values.md`.
  */
 import { isSecret, type Secret } from './secret.js';
 

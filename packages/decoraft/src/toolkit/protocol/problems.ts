@@ -50,7 +50,7 @@ const REMEDIES = {
     'certificate-expires': 'Renew the files of `tls`, or check the clock and the log of the node.',
     'clock-differs': 'Correct the clock of that host.',
     'log-time-late': 'Check the clocks. If they are right, run `decoraft group advance-time`.',
-    'log-time-ahead': 'Check the clocks. If they are right, see docs/operations/clocks.md.',
+    'log-time-ahead': 'Check the clocks. If they are right, see docs/operations/faults.md.',
     'backup-behind': 'Check the bucket, the credentials and the network.',
     'backup-incomplete': 'Run `decoraft backup list --verify` to see what can be restored.',
     'backup-overdue': 'Check that the nodes may delete objects, and that snapshots reach the bucket.',

@@ -62,7 +62,7 @@ import type { MembershipChanger } from './membership-changer.js';
  *
  * Rule 4 is not a proof: nodes that lost their disks are fresh too, and a silent node may have all the data, as after
  * a restore. So `ClusterBootstrap` also requires an answer from every node of the list, or from one whose log has
- * begun. For DNS names, see docs/reference/deployment.md.
+ * begun. For DNS names, see docs/operations/nodes.md.
  *
  * Rule 3 proves that no leader has been elected, but not that no candidate is still counting votes. With five or more
  * initial members, a node that loses its disk and restarts within one candidacy of the first election can vote twice.

@@ -19,7 +19,7 @@
  * 6. **The majority is also right if a call has differed because it has read another value:** see `read-trace.ts`.
  * 7. **A state is compared before it is copied,** and none is copied during a dispute: see `copy-guard.ts`.
  *
- * `docs/contributing/containment.md` shows why verdicts stay safe. `docs/operations/divergence.md` lists what the
+ * `docs/contributing/containment.md` shows why verdicts stay safe. `docs/operations/faults.md` lists what the
  * comparison cannot see.
  */
 import {
