@@ -37,8 +37,6 @@ try {
   await runJobs();
   await capture('console-run', 'dashboard/main/checkouts/runs/ada-1042', /stuck/);
   await capture('console', 'overview/main', /Needs attention/);
-  await capture('console-queue', 'dashboard/main/queues/ticket-mails/failed', /mailbox/);
-  await capture('console-data', 'dashboard/main/decoraft.data/shows/quorum', /sold/);
 } finally {
   await page.close();
   await backend.drain();
