@@ -1,4 +1,4 @@
-/** The table "Users against each other" of docs/access/rules.md, for each way into a node. */
+/** The section "Users against each other" of docs/access/permissions.md, for each way into a node. */
 import { DecoraftError } from 'decoraft';
 import {
   BEFORE_ALL_EVENTS,
