@@ -19,7 +19,7 @@ function refuseSeparateParts() {
     if (dependencies?.decoraft === undefined) continue;
     fail(
       `${folder} is a separate package of version ${version}, but decoraft contains it. Remove all @decoraft/… ` +
-        'from your package.json, and install again: see "A project with vendor/" in docs/start/install.md',
+        'from your package.json, and install again: see "A project with vendor/" in CHANGELOG.md',
     );
   }
 }

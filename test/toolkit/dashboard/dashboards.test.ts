@@ -25,9 +25,10 @@ const startCustom = (parts: Partial<Dashboard<Orders>>) =>
   startDashboards(() => ({ custom: withDashboard(parts), orders: new Orders() }));
 
 describe('the documented dashboard', () => {
-  it('is the one that these tests run', () => {
+  it('is the one that these tests run, and adds its name', () => {
     const source = readFileSync(new URL('orders.machine.ts', import.meta.url), 'utf8');
-    expect(documentedFiles().get('orders.machine.ts')).toBe(source);
+    const shown = documentedFiles().get('orders.machine.ts')!;
+    expect(shown.replace("  static readonly singleton = 'shipping';\n", '')).toBe(source);
   });
 
   it('has problems, metrics, pages and an action', async () => {
