@@ -20,6 +20,7 @@ export interface Scenario {
 /** A file in `scenarios/`. Imports no rival, so that `npm test` can load it. */
 export interface Subject {
   readonly name: string;
+  /** The pages whose rows the scenarios quote. Several subjects may share a page. */
   readonly pages: readonly string[];
   /** Each function receives a new `World`, and returns the context of a scenario. */
   readonly setUp: { readonly theirs: Side; readonly ours: Side };
@@ -36,15 +37,17 @@ export function loadSubjects(): Promise<readonly Subject[]> {
   );
 }
 
-/** The rows of all tables in `docs/coming-from`, and of the comparisons in `docs/machines`, by page. */
+/** Every table of these pages is a comparison. */
+const COMPARING_PAGES = new Set(['docs/coordination/etcd.md', 'docs/data/coming-from.md']);
+/** On any other page, the tables below these headings are. */
+const COMPARING_SECTION = /^(Coming from |In each framework\n)/;
+
+/** Returns the rows of all comparisons, by page. */
 export function readComparisons(): ReadonlyMap<string, readonly string[]> {
   const comparisons = [...PAGES].map(([page, text]) => {
-    const sections = text.split(/^## /m).filter((section) => {
-      if (page.startsWith('docs/machines/'))
-        return /^(Compared with|Coming from|In each framework)/.test(section);
-      // The rows of that page name their tests instead, which `documentation.test.ts` checks.
-      return page.startsWith('docs/coming-from/') && page !== 'docs/workflows/temporal.md';
-    });
+    const sections = text
+      .split(/^## /m)
+      .filter((section) => COMPARING_PAGES.has(page) || COMPARING_SECTION.test(section));
     return [page, sections.flatMap(parseRows)] as const;
   });
   return new Map(comparisons.filter(([, rows]) => rows.length > 0));

@@ -39,7 +39,7 @@ async function countLoads(caches, getOrLoad) {
 
 export const scenarios = [
   {
-    rows: ['Get, set, delete, clear, time to live | yes | yes'],
+    rows: ['get, set, del, clear | get, set, delete, clear'],
     async theirs({ cache }) {
       await Promise.all([cache.set('a', 1), cache.set('b', { deep: [2] }), cache.set('c', 3, 1_500)]);
       const stored = await read(cache, 'abc');
@@ -59,7 +59,7 @@ export const scenarios = [
     both: [[1, { deep: [2] }, 3], [undefined, { deep: [2] }, undefined], [undefined]],
   },
   {
-    rows: ['Size limit | depends on the store | entries and bytes'],
+    rows: ['the store limits the size | maxEntries, maxBytes'],
     theirs: async ({ cache }) => ({ inRedis: await countKept(cache) }),
     ours: async ({ open }) => ({
       maxEntries: await countKept(await open({ maxEntries: 3 })),
@@ -68,7 +68,7 @@ export const scenarios = [
     differ: [{ inRedis: 4 }, { maxEntries: 3, maxBytes: 2 }],
   },
   {
-    rows: ['Single flight | in one process | in the cluster'],
+    rows: ['wrap, once per process | getOrLoad, once per cluster'],
     // cache-manager keeps its flights in a global map, by `cacheId`.
     theirs: async ({ open }) =>
       countLoads([await open({ cacheId: 'one' }), await open({ cacheId: 'two' })], (cache, load) =>
@@ -79,7 +79,7 @@ export const scenarios = [
     differ: [{ loads: 2 }, { loads: 1 }],
   },
   {
-    rows: ['Deletion invalidates a load in flight | no | yes'],
+    rows: ['stores a load despite a deletion | discards it'],
     async theirs({ cache, open }) {
       const gate = new Gate();
       const loading = cache.wrap('a', gate.pass);
@@ -97,7 +97,7 @@ export const scenarios = [
     differ: ['stale', undefined],
   },
   {
-    rows: ['Many keys in one request | mget, mset | Promise.all'],
+    rows: ['mget, mset | Promise.all'],
     async theirs({ cache }) {
       await cache.mset(['a', 'b'].map((key, value) => ({ key, value })));
       return { values: await cache.mget(['a', 'b', 'c']) };
@@ -118,7 +118,7 @@ export const scenarios = [
     differ: [{ values: [0, 1, undefined] }, { values: [0, 1, undefined], messages: 2 }],
   },
   {
-    rows: ['Background refresh, tiers, events | yes | no'],
+    rows: ['background refresh, tiers, events | missing'],
     async theirs({ open }) {
       const [tier, events] = [new (await import('keyv')).Keyv(), createRecorder(({ key }) => key)];
       const cache = await open({ tiers: [tier], ttl: 60_000, refreshThreshold: 60_000 });

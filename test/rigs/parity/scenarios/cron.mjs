@@ -54,12 +54,7 @@ async function isRunning({ values }) {
 
 export const scenarios = [
   {
-    rows: [
-      'Seconds, time zones | yes | yes',
-      "import cron from 'node-cron' | const cron = new Cron(cluster, 'cron')",
-      "cron.schedule('0 8 * * *', job) | cron.schedule('invoices', '0 8 * * *', job)",
-      'cron.schedule(pattern, job, { timezone }) | cron.schedule(name, pattern, { timeZone }, job)',
-    ],
+    rows: ['schedule(pattern, job, { timezone }) | schedule(name, pattern, { timeZone }, job)'],
     theirs: ({ cron }) =>
       [
         ['0 8 * * *', 'UTC'],
@@ -76,7 +71,7 @@ export const scenarios = [
     both: ['08:00:00', '02:15:15'],
   },
   {
-    rows: ['({ date }) => … | ({ dueMs, attempt, token, signal }) => …'],
+    rows: ['the job receives date | dueMs, attempt, token, signal'],
     async theirs({ cron }) {
       const { date } = await new Promise((resolve) => cron.schedule(EVERY_SECOND, resolve));
       return { fractionMs: date % 1_000 };
@@ -90,9 +85,7 @@ export const scenarios = [
     differ: [{ fractionMs: 0 }, { fractionMs: 0, attempt: 1, token: 'number', isAborted: false }],
   },
   {
-    rows: [
-      'One run among many processes | distributed: a fixed process, or a coordinator such as Redis | yes',
-    ],
+    rows: ['distributed, with a coordinator such as Redis | always'],
     async theirs({ coordinate, start }) {
       const [coordinated, fixed] = [recordDueTimes(), recordDueTimes()];
       for (let count = 0; count < 3; count++)
@@ -112,7 +105,7 @@ export const scenarios = [
     both: { hasDuplicates: false, runs: true },
   },
   {
-    rows: ['Repeats a run whose process died | no | yes'],
+    rows: ['a run whose process dies is lost | it is repeated'],
     async theirs({ coordinate, cron, start }) {
       const [dying, due, options] = [
         new Gate(),
@@ -141,7 +134,7 @@ export const scenarios = [
     differ: [{ isRepeated: false }, { isRepeated: true }],
   },
   {
-    rows: ['Makes up for runs missed during downtime | no | missed'],
+    rows: ['runs during downtime are lost | missed'],
     async theirs({ cron, start }) {
       const due = recordDueTimes();
       cron.schedule(EVERY_SECOND, due, { name: 'job' });
@@ -165,10 +158,7 @@ export const scenarios = [
     differ: [{ hasGap: true }, { hasGap: false }],
   },
   {
-    rows: [
-      'Prevents overlap | noOverlap, in one process | always, in the cluster',
-      '{ noOverlap: true, distributed: true } | always',
-    ],
+    rows: ['noOverlap, in one process | always, in the cluster'],
     async theirs({ coordinate, cron, start }) {
       const inOne = await countOverlapping((job) => cron.schedule(EVERY_SECOND, job, { noOverlap: true }));
       const inTwo = await countOverlapping(async (job) => {
@@ -190,10 +180,7 @@ export const scenarios = [
     ],
   },
   {
-    rows: [
-      'Next run, history | next runs and last run, in memory | status(name), durable',
-      'task.getNextRun(), task.lastRun() | nextDueMs and history of await cron.status(name)',
-    ],
+    rows: ['getNextRun, lastRun, in memory | nextDueMs and history of status, durable'],
     async theirs({ cron, start }) {
       const schedule = (each) => each.schedule(NEW_YEAR, idle, { name: 'job', timezone: 'UTC' });
       const task = schedule(cron);
@@ -215,11 +202,7 @@ export const scenarios = [
     ],
   },
   {
-    rows: [
-      'Pause, run now, delete | in one process | pause, trigger, remove, in the cluster',
-      'task.stop(), task.start() | cron.pause(name), cron.resume(name)',
-      'task.destroy() | cron.remove(name)',
-    ],
+    rows: ['stop, start, destroy, in one process | pause, resume, remove, in the cluster'],
     async theirs({ cron, start }) {
       const [here, there] = [createRecorder(), createRecorder()];
       const task = cron.schedule(EVERY_SECOND, here, { name: 'job' });
@@ -251,7 +234,7 @@ export const scenarios = [
     ],
   },
   {
-    rows: ['task.execute() | cron.trigger(name), which does not wait for the run'],
+    rows: ['execute | trigger, which does not wait for the run'],
     async theirs({ cron }) {
       const order = createRecorder();
       await cron.schedule(NEW_YEAR, () => sleep(1_000, 'ran').then(order)).execute();
@@ -271,7 +254,7 @@ export const scenarios = [
     ],
   },
   {
-    rows: ['Graceful shutdown | shutdown() | stop()', 'cron.shutdown() | cron.stop()'],
+    rows: ['cron.shutdown() | cron.stop()'],
     theirs: ({ cron }) =>
       stopDuringRun(
         (job) => cron.schedule(EVERY_SECOND, job),
@@ -285,11 +268,7 @@ export const scenarios = [
     both: ['finished', 'stopped'],
   },
   {
-    rows: [
-      'Events of a task | yes | no',
-      'Random delay, maximum number of runs | yes | no',
-      'Runs a job in a child process | yes | no',
-    ],
+    rows: ['events, random delay, maximum of runs, child processes | missing'],
     async theirs({ cron }) {
       const events = createRecorder(({ execution }) => execution.result);
       const task = cron.schedule(EVERY_SECOND, () => 'done', { maxRandomDelay: 300, maxExecutions: 2 });
@@ -319,7 +298,7 @@ export const scenarios = [
     ],
   },
   {
-    rows: ['Needs a disk and a majority of nodes | no | yes'],
+    rows: ['needs no server | needs a majority of the nodes'],
     async theirs({ cron }) {
       const runs = createRecorder();
       cron.schedule(EVERY_SECOND, runs);

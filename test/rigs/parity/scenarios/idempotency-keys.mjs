@@ -52,7 +52,7 @@ const onBothSides = (run) => ({ theirs: run, ours: run });
 
 export const scenarios = [
   {
-    rows: ['Replay, fingerprint, time to live | yes | yes'],
+    rows: ['replay, fingerprint, time to live | the same'],
     ...onBothSides(async ({ open }) => {
       const run = await open({ ttlMs: 2_000 });
       const early = [await run(() => 1, 'tea'), await run(() => 2, 'tea'), await run(() => 3, 'coffee')];
@@ -61,7 +61,7 @@ export const scenarios = [
     both: [1, 1, 'mismatch', 4],
   },
   {
-    rows: ['Duplicate in flight | error or wait | error or wait'],
+    rows: ['a duplicate fails or waits | the same'],
     ...onBothSides(async ({ open }) => {
       const [gate, run, runOrWait] = [new Gate(), await open(), await open({ waitMs: 10_000 })];
       const first = run(gate.pass);
@@ -72,7 +72,7 @@ export const scenarios = [
     both: [1, 'pending', 1],
   },
   {
-    rows: ['Key of a dead process | blocked for its time to live | free after leaseMs'],
+    rows: ['a dead process blocks its key until it expires | the key is free after leaseMs'],
     async theirs({ open }) {
       const [dying, run] = [new Gate(), open({ ttlMs: 4_000 })];
       void run(dying.pass);
@@ -92,7 +92,7 @@ export const scenarios = [
     ],
   },
   {
-    rows: ['Fencing token | no | yes', 'Stores errors | yes | only returned values and HTTP responses'],
+    rows: ['stores errors | stores only results and HTTP responses', 'no fencing token | token'],
     ...onBothSides(async ({ open }) => {
       const [run, tokens] = [await open(), []];
       const results = [

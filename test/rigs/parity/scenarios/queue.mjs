@@ -68,11 +68,7 @@ async function countRunning(gate, expected) {
 
 export const scenarios = [
   {
-    rows: [
-      'Priority, delay | yes | priority, delayMs',
-      "new Queue('mail', { connection }) | new Queue(cluster, 'queues', 'mail')",
-      'queue.add(name, data, { delay, priority, attempts }) | queue.enqueue(data, { delayMs, priority, maxAttempts })',
-    ],
+    rows: ['add(name, data, { delay, priority }) | enqueue(data, { delayMs, priority })'],
     async theirs({ add, work }) {
       await add('delayed', { delay: 2_000 });
       for (const priority of [2, 1, 0]) await add(priority, { priority });
@@ -90,10 +86,7 @@ export const scenarios = [
     both: [0, 1, 2, 'delayed'],
   },
   {
-    rows: [
-      'Repeat | interval or cron | repeat; patterns with Cron',
-      'queue.upsertJobScheduler(key, { every }) | queue.repeat(key, item, { everyMs }), first after an interval',
-    ],
+    rows: ['upsertJobScheduler | repeat with everyMs, first after an interval; Cron for patterns'],
     async theirs({ queue, work }) {
       const seen = createRecorder(getData);
       work(seen);
@@ -116,10 +109,7 @@ export const scenarios = [
     ],
   },
   {
-    rows: [
-      'Backoff | fixed, exponential, custom; per job | fixed, exponential; per worker',
-      "{ backoff: { type: 'exponential', delay } } | { retryDelayMs } of consume",
-    ],
+    rows: ['backoff, per job | retryDelayMs, per worker'],
     async theirs({ add, work }) {
       const probes = {
         fixed: createBackoffProbe(),
@@ -148,7 +138,7 @@ export const scenarios = [
     ],
   },
   {
-    rows: ['Maximum attempts | per job | per item or queue'],
+    rows: ['attempts, 1 by default | maxAttempts, 10 by default'],
     async theirs({ add, queue, work }) {
       await add('default');
       await add('own', { attempts: 3 });
@@ -173,12 +163,7 @@ export const scenarios = [
     ],
   },
   {
-    rows: [
-      'Failed list, retry | yes | failed, retryFailed',
-      'Fail without further attempts | yes | UnrecoverableError',
-      'throw new UnrecoverableError() | the same, from @decoraft/collections/client',
-      'queue.getFailed(), job.retry() | queue.failed(), queue.retryFailed([id])',
-    ],
+    rows: ['getFailed, job.retry(), UnrecoverableError | failed, retryFailed, UnrecoverableError'],
     async theirs({ add, bullmq, queue, work }) {
       await add('a', { attempts: 5 });
       const stop = work(() => Promise.reject(new bullmq.UnrecoverableError('broken')));
@@ -206,10 +191,8 @@ export const scenarios = [
   },
   {
     rows: [
-      'Progress, events, results | yes | setProgress, changes, result',
-      'job.updateProgress(50) | delivery.setProgress(50)',
-      'job.waitUntilFinished(events) | { keepResult: true }, then queue.result(id)',
-      "new QueueEvents('mail') | queue.changes(), which reports only progress and ends",
+      'updateProgress, waitUntilFinished | setProgress, result with keepResult',
+      'QueueEvents | changes, only for progress and ends',
     ],
     async theirs({ add, events, work }) {
       const seen = createRecorder();
@@ -234,10 +217,7 @@ export const scenarios = [
     ],
   },
   {
-    rows: [
-      'Concurrency per worker and in total | yes | concurrency, maxInFlight',
-      "new Worker('mail', ({ data }) => …, { concurrency }) | queue.consume(({ item }) => …, { concurrency, signal })",
-    ],
+    rows: ['new Worker, setGlobalConcurrency | consume, and the setting maxInFlight'],
     async theirs({ add, queue, work }) {
       const [one, all] = [new Gate(), new Gate()];
       for (let count = 0; count < 50; count++) await add(count);
@@ -259,7 +239,7 @@ export const scenarios = [
     both: { perWorker: 2, inTotal: 3 },
   },
   {
-    rows: ['worker.close() | abort signal, and await consume'],
+    rows: ['worker.close | abort the signal of consume'],
     async theirs({ add, queue, work }) {
       for (const data of ['a', 'b']) await add(data);
       return { order: await stopDuringJob(work), left: (await queue.getWaiting()).map(getData) };
@@ -271,10 +251,7 @@ export const scenarios = [
     both: { order: ['finished', 'stopped'], left: ['b'] },
   },
   {
-    rows: [
-      'Rate limit, pause | yes | rateLimit, pause',
-      'queue.setGlobalRateLimit(max, duration) | queue.configure({ rateLimit, rateWindowMs })',
-    ],
+    rows: ['setGlobalRateLimit, pause | the settings rateLimit and rateWindowMs, pause'],
     async theirs({ add, queue, work }) {
       await queue.setGlobalRateLimit(2, 60_000);
       return pauseAndResume(queue, add, work);
@@ -286,10 +263,7 @@ export const scenarios = [
     both: { paused: 0, resumed: 2 },
   },
   {
-    rows: [
-      'Deduplication | until done, by time, debounce | until done, by time',
-      '{ deduplication: { id } } | { deduplicationId }; ttl is the setting deduplicationMs',
-    ],
+    rows: ['deduplication with id and ttl | deduplicationId, and the setting deduplicationMs; no debouncing'],
     async theirs({ add, events, queue, work }) {
       const isDuplicate = async (first, deduplication) =>
         (await add('again', { deduplication })).id === first.id;
@@ -333,11 +307,8 @@ export const scenarios = [
   },
   {
     rows: [
-      'Inspect or remove one item | yes | status, remove',
-      'List, drain or promote waiting items | yes | items, drain, promote',
-      "queue.getWaiting(), queue.getDelayed() | queue.items('ready'), queue.items('delayed')",
-      'job.remove(), job.promote() | queue.remove(id), queue.promote(id)',
-      'queue.drain(true) | queue.drain({ includeDelayed: true })',
+      'getWaiting, getDelayed, getState | items, status',
+      'job.remove(), job.promote(), drain(true) | remove(id), promote(id), drain({ includeDelayed: true })',
     ],
     async theirs({ add, queue }) {
       const list = async () =>
@@ -380,7 +351,7 @@ export const scenarios = [
     both: ['delayed', ['ab', 'cd'], ['b', 'cd'], ['bc', 'd'], ['', 'd'], ['', '']],
   },
   {
-    rows: ['Growing fencing token | no | receipt'],
+    rows: ['no growing fencing token | receipt'],
     async theirs({ add, work }) {
       const tokens = createRecorder();
       await add('a', { attempts: 2 });
@@ -398,7 +369,7 @@ export const scenarios = [
     differ: [{ grows: false }, { grows: true }],
   },
   {
-    rows: ['Flows | parents wait for children | only chains, with forward'],
+    rows: ['flows | only chains, with forward'],
     async theirs({ openFlows, work }) {
       const describe = (data) => ({ name: 'item', queueName: 'mail', data });
       await openFlows().add({ ...describe('parent'), children: [describe('child'), describe('child')] });
@@ -418,7 +389,7 @@ export const scenarios = [
     ],
   },
   {
-    rows: ['LIFO, job logs, sandboxed workers | yes | no'],
+    rows: ['LIFO, job logs, sandboxed workers | missing'],
     async theirs({ add, events, queue, work }) {
       await add('first');
       const job = await add('second', { lifo: true });

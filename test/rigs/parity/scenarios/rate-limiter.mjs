@@ -45,7 +45,7 @@ const ACROSS_WINDOWS = [0, 3_000, 1_300, 0];
 
 export const scenarios = [
   {
-    rows: ['Algorithm | fixed window, optional burst | sliding window, token bucket'],
+    rows: ['fixed window, optional burst | sliding window, token bucket'],
     async theirs({ create, flexible, take }) {
       const bursty = new flexible.BurstyRateLimiter(
         create({ keyPrefix: 'a' }),
@@ -65,7 +65,7 @@ export const scenarios = [
     ],
   },
   {
-    rows: ['Cost per request, reset | yes; a refused request counts | yes; a refused request is free'],
+    rows: ['a refused request counts | a refused request is free'],
     async theirs({ create, take }) {
       const limiter = create({ points: 5 });
       return [
@@ -90,7 +90,7 @@ export const scenarios = [
     ],
   },
   {
-    rows: ['Refuses locally | inMemoryBlockOnConsumed | always'],
+    rows: ['inMemoryBlockOnConsumed | always, for up to a second'],
     async theirs({ create, cut, take }) {
       const limiters = [create({ keyPrefix: 'a', inMemoryBlockOnConsumed: 2 }), create()];
       for (const limiter of limiters) await takeAfter(take, limiter, [0, 0, 0]);
@@ -106,7 +106,7 @@ export const scenarios = [
     differ: [{ withOption: false, byDefault: 'error' }, { byDefault: false }],
   },
   {
-    rows: ['Allows locally against a shared limit | no | reserve'],
+    rows: ['each allowed request reaches the store | reserve'],
     async theirs({ create, cut, take }) {
       const limiter = create({ points: 100 });
       await takeAfter(take, limiter, [0, 0, 0, 0]).then(cut);
@@ -120,7 +120,7 @@ export const scenarios = [
     differ: ['error', true],
   },
   {
-    rows: ['Store unavailable | error, or insurance limiter | error, or failOpen in middleware'],
+    rows: ['insurance limiter | failOpen of the middleware'],
     async theirs({ create, cut, flexible, take }) {
       const insuranceLimiter = new flexible.RateLimiterMemory({ points: 2, duration: 60 });
       cut();
@@ -136,7 +136,7 @@ export const scenarios = [
     both: ['error', true],
   },
   {
-    rows: ['Block, read without consuming | yes | block, remaining'],
+    rows: ['block, get | block, remaining'],
     async theirs({ create, take }) {
       const limiter = create();
       const read = async () => (await limiter.get('ada')).remainingPoints;
@@ -160,7 +160,7 @@ export const scenarios = [
     both: [true, 1, 1, false],
   },
   {
-    rows: ['Penalty, reward | yes | no'],
+    rows: ['penalty, reward | missing'],
     async theirs({ create }) {
       const limiter = create({ points: 5 });
       return [
@@ -178,7 +178,7 @@ export const scenarios = [
     ],
   },
   {
-    rows: ['Queues callers | yes | no; see Queue'],
+    rows: ['RateLimiterQueue | missing; see Queue'],
     theirs({ create, flexible }) {
       const queue = new flexible.RateLimiterQueue(create({ duration: 1 }));
       return Promise.all([1, 2, 3].map(() => queue.removeTokens(1).then(() => true)));

@@ -7,8 +7,8 @@ const reader = await createReader('docs/jobs/cron.md', {
 });
 
 void test('three copies of an Express application run the nightly job', async () => {
-  await reader.follow('1. Install', '2. Write the application');
-  const { servers } = await reader.follow('3. Start three copies');
+  await reader.createProject('invoices');
+  const { servers } = await reader.follow('Run a job once');
   await Promise.any(servers.map((server) => server.waitFor(/sends the invoices/)));
   await servers[0].waitFor(/localhost/);
   assert.equal((await fetch(`http://localhost:${reader.port(3001)}`)).status, 200);

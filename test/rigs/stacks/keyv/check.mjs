@@ -7,8 +7,9 @@ import { createReader } from '../reader.mjs';
 const reader = await createReader('docs/jobs/cache.md', { ports: [2194] });
 
 void test('cache-manager loads a value once, and finds it after a restart', async () => {
-  await reader.follow('Install');
-  const { output } = await reader.follow('Use it');
+  await reader.createProject('shop');
+  await reader.follow('Keyv and cache-manager');
+  const { output } = await reader.follow('Run it twice');
   assert.equal(output, 'loading\ntea costs 3\ntea costs 3\n');
 });
 

@@ -11,7 +11,8 @@ const reader = await createReader('docs/jobs/socket-io.md', {
 let servers;
 
 void test('a stranger can neither end a server nor broadcast more than a short text', async (context) => {
-  ({ servers } = await reader.follow('Install', 'Three servers'));
+  await reader.createProject('chat');
+  ({ servers } = await reader.follow('Three servers'));
   for (const server of servers) await server.waitFor(/listening/);
   const stranger = io(`http://localhost:${reader.port(3011)}`);
   context.after(() => stranger.close());
