@@ -1,4 +1,4 @@
-/** Runs the commands of docs/operations/faults.md against a single node, whose wall clock the test sets. */
+/** Runs "Wrong clocks" of docs/operations/faults.md against a single node, whose wall clock the test sets. */
 import { ReplicatedMap, ResultStore } from '@decoraft/collections';
 import { Cache, ReplicatedMapClient } from '@decoraft/collections/client';
 import { entities } from 'decoraft/server';
@@ -10,7 +10,8 @@ import { startCluster, useWorkspace, workspace } from '../features/dump/support.
 
 const HOUR_MS = 3_600_000;
 const PAGE = readFileSync(new URL('../../docs/operations/faults.md', import.meta.url), 'utf8');
-const [ADVANCE, PAUSE, DUMP, IMPORT, RESUME] = PAGE.match(/(?<=^npx decoraft ).*/gm)!;
+const [, SECTION = ''] = PAGE.split('## Wrong clocks');
+const [ADVANCE, PAUSE, DUMP, IMPORT, RESUME] = SECTION.match(/(?<=^npx decoraft ).*/gm)!;
 
 const createCode = () => ({
   machines: { map: new ReplicatedMap(), cache: new ResultStore(), jugs: entities(Jug) },

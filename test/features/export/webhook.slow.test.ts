@@ -1,4 +1,4 @@
-/** Runs the recipe "A signed webhook" of the guide. `npm run stacks -- webhook` also checks its signatures. */
+/** Runs the recipe "A signed webhook" of examples/export. `npm run stacks -- webhook` also checks its signatures. */
 import { connect, NamedSubscription } from 'decoraft/client';
 import { noopLogger } from 'decoraft/internal/base';
 import { startNode } from 'decoraft/server';
@@ -71,7 +71,7 @@ async function deliverOneEvent(...replies: Reply[]) {
   await subscription.create();
   await visits.add(1);
 
-  const recipe = savedFiles('docs/copies/export.md')
+  const recipe = savedFiles('examples/export/README.md')
     .get('src/to-webhook.ts')!
     .replaceAll(/^import .*/gm, '')
     .replace(':3171', `:${(receiver.address() as AddressInfo).port}`);

@@ -12,10 +12,11 @@ export const LIMIT_MS = 180_000;
 const IDS = ['a', 'b', 'c'];
 const PORTS = [2171, 2172, 2173];
 const ACCOUNTS = 100;
+const PAGES = ['docs/copies/export.md', 'examples/export/README.md'];
 
 /** Call it at the top of a `check.mjs`. @param ports Further ports that the recipe or its server needs. */
 export async function createBank(ports) {
-  const bank = new Bank(await createReader('docs/copies/export.md', { ports: [...PORTS, ...ports] }));
+  const bank = new Bank(await createReader(PAGES, { ports: [...PORTS, ...ports] }));
   after(() => bank.close());
   return bank;
 }

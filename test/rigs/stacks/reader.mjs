@@ -36,6 +36,7 @@ function getTarball() {
 /**
  * Call it at the top of a `check.mjs`. The folder and all programs go after the last test of that file;
  * `KEEP=1` keeps the folder. The `ports` that the page names are replaced with free ones.
+ * `page` may be a list, if a tutorial continues on another page.
  */
 export async function createReader(page, { ports = [] } = {}) {
   const addresses = Object.entries(await freePeers(ports));
@@ -93,8 +94,9 @@ class Reader {
   }
 
   #readSection(heading) {
-    const text = readFileSync(join(ROOT, this.#page), 'utf8');
-    const section = text.split(/^#{2,} /m).find((each) => each.startsWith(`${heading}\n`));
+    const texts = [this.#page].flat().map((page) => readFileSync(join(ROOT, page), 'utf8'));
+    const sections = texts.flatMap((text) => text.split(/^#{2,} /m));
+    const section = sections.find((each) => each.startsWith(`${heading}\n`));
     return section ?? assert.fail(`${this.#page} has no heading "${heading}"`);
   }
 
