@@ -6,13 +6,12 @@
  *
  * --list         shows the mutations
  * --only NAME    runs mutations whose point or focus is NAME, or whose name contains it; may be repeated
- * --open         runs mutations that RESULTS.md does not list as caught
- * --sample N     runs only N of the selected mutations, and writes no results; the commit selects them
+ * --sample N     runs only N of the selected mutations, and stores no seeds; the commit selects them
  * --tests        runs no seeds: counts the mutations that the first tier catches, in minutes
  * --once         runs no seeds for a mutation that its test has caught
  * --workers N    number of mutations that run at the same time; by default one for each core
  * --search PATH  finds a test to name, among the files of the first tier whose path contains PATH; may be
- *                repeated; writes no results
+ *                repeated
  * --seeds N      maximum number of seeds per mutation; 2000 by default
  * --limit-s N    maximum real time for the seeds or the tests of a mutation, in seconds; 120 by default
  */
@@ -21,19 +20,20 @@ import { createHash } from 'node:crypto';
 import { availableParallelism } from 'node:os';
 import { parseArgs } from 'node:util';
 import { Control } from './control.js';
+import { readFirstSeeds, writeFirstSeed } from './first-seeds.js';
 import { hunt, seedsBetween } from './hunt.js';
 import { Mutant } from './mutant.js';
 import type { Mutation } from './mutation.js';
 import { MUTATIONS } from './mutations.js';
-import { describeFirstTier, readResults, SURVIVES, writeResult } from './results.js';
 import { runTests, type TestOutcome } from './run-tests.js';
 import type { Focus } from './focus.js';
+
+const SURVIVES = 'survives';
 
 const { values } = parseArgs({
   options: {
     list: { type: 'boolean', default: false },
     only: { type: 'string', multiple: true, default: [''] },
-    open: { type: 'boolean', default: false },
     sample: { type: 'string' },
     tests: { type: 'boolean', default: false },
     once: { type: 'boolean', default: false },
@@ -45,10 +45,8 @@ const { values } = parseArgs({
 });
 const limitMs = Number(values['limit-s']) * 1_000;
 const control = new Control();
-const known = readResults();
-const selected = MUTATIONS.filter((mutation) => isSelected(mutation) && (!values.open || isOpen(mutation)));
+const selected = MUTATIONS.filter(isSelected);
 const chosen = values.sample ? takeSample(selected, Number(values.sample)) : selected;
-const record: typeof writeResult = values.sample ? () => undefined : writeResult;
 
 if (values.list) {
   for (const { file, name, point = '' } of chosen) print(`${point.padEnd(4)} ${name} (${file})`);
@@ -75,11 +73,6 @@ function takeSample(mutations: readonly Mutation[], count: number): readonly Mut
   return mutations.toSorted((one, other) => getRank(one) - getRank(other)).slice(0, count);
 }
 
-function isOpen({ name, test, focus }: Mutation): boolean {
-  const { seed = '', tier = '' } = known.get(name) ?? {};
-  return [focus && seed, test && tier].some((cell) => cell === '' || cell === SURVIVES);
-}
-
 async function search(mutant: Mutant, files: readonly string[]): Promise<void> {
   const selection = { files, title: undefined, isFirstTier: true, limitMs };
   for (const mutation of chosen)
@@ -98,7 +91,6 @@ async function runAll(): Promise<void> {
       const lines = [`${point.padEnd(4)} ${name}`];
       const trial = { mutant, mutation, log: (line: string) => void lines.push(`     ${line}`) };
       const tier = test && (await findFailingTier(trial, test));
-      if (tier) record(name, { tier });
       if (tier === 'first') inFirstTier++;
       const skipsSeeds = values.tests || (values.once && tier !== undefined && tier !== SURVIVES);
       const survivesSeeds = focus && !skipsSeeds && !(await runSeeds(trial, focus));
@@ -108,7 +100,7 @@ async function runAll(): Promise<void> {
   }
   const workers = Math.min(Number(values.workers), chosen.length);
   await Promise.all(Array.from({ length: workers }, () => work(createMutant())));
-  print(describeFirstTier(inFirstTier, chosen.length));
+  print(`The named tests of \`npm test\` catch ${inFirstTier} of ${chosen.length} mutations.`);
   for (const name of survivors) print(`NOT CAUGHT: ${name}`);
   if (survivors.length > 0) process.exitCode = 1;
 }
@@ -143,7 +135,7 @@ async function runSeeds({ log, mutant, mutation }: Trial, focus: Focus): Promise
   const simulatedSeconds = (totalMs / 1_000).toFixed(0);
   const report = (seed: string, caughtBy: string): boolean => {
     log(`seed: ${seed}, ${caughtBy}, ${simulatedSeconds} s`);
-    record(mutation.name, { seed, caughtBy, simulatedSeconds });
+    if (seed !== SURVIVES && !values.sample) writeFirstSeed(mutation.name, Number(seed));
     return seed !== SURVIVES;
   };
   const last = outcomes.at(-1);
@@ -157,8 +149,8 @@ async function runSeeds({ log, mutant, mutation }: Trial, focus: Focus): Promise
 /** The seed that caught the mutation last comes first: it keeps its faults when the product changes. */
 function listSeeds({ name }: Mutation): readonly number[] {
   const seeds = seedsBetween(1, Number(values.seeds));
-  const lastSeed = Number(known.get(name)?.seed);
-  return lastSeed > 0 ? [...new Set([lastSeed, ...seeds])] : seeds;
+  const lastSeed = readFirstSeeds()[name];
+  return lastSeed ? [...new Set([lastSeed, ...seeds])] : seeds;
 }
 
 function describe(outcome: TestOutcome): string {
