@@ -34,11 +34,14 @@ if (process.argv[1] === SCRIPT) {
  * Compiles the folders that are out of date. Rejects if the generator refuses a class.
  *
  * @param options.within Paths from the root of the repository.
+ * @param options.neededBy Absolute paths of test files. Folders that none of them uses are left out.
  * @param options.keepsOlderReleases Whether a change of the generator alone is ignored. Its earlier releases still run.
  */
-export async function compileTests({ within = ['test'], keepsOlderReleases = false } = {}) {
+export async function compileTests({ within = ['test'], neededBy, keepsOlderReleases = false } = {}) {
   const generator = hashGenerator();
+  const used = neededBy && listUsedPaths(neededBy);
   const outdated = listFolders(within).filter((folder) => {
+    if (used && !used.some((path) => path.startsWith(`${folder}/`))) return false;
     const stamp = readStamp(folder);
     if (stamp?.sources !== hashSources(folder)) return true;
     return !keepsOlderReleases && stamp.generator !== generator;
@@ -63,6 +66,18 @@ function listFolders(within) {
   });
   const folders = [...new Set(paths.map((path) => dirname(path)))];
   return folders.filter((folder) => !existsSync(join(folder, 'decoraft.lock.json'))).toSorted();
+}
+
+/** Follows each relative path in a string, because tests also start programs that they do not import. */
+function listUsedPaths(files) {
+  const paths = new Set(files);
+  for (const path of paths) {
+    const isProgram = /\.(ts|mjs)$/.test(path) && !/\/(generated|src)\//.test(path) && existsSync(path);
+    if (!isProgram) continue;
+    for (const [, target] of readFileSync(path, 'utf8').matchAll(/['`](\.\.?\/[\w./-]*|[\w./-]+\.m?[jt]s)/g))
+      paths.add(join(target.startsWith('test/') ? BASE : dirname(path), target.replace(/\.js$/, '.ts')));
+  }
+  return [...paths];
 }
 
 async function compileFolders(folders) {

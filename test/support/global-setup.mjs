@@ -1,5 +1,6 @@
 /** Runs once before all test files. */
 import { compileTests } from '../../scripts/compile-tests.mjs';
 
-/** After a change of the generator, one test file must not wait for all folders. `npm test` compiles them again. */
-export const setup = () => compileTests({ keepsOlderReleases: true });
+/** One test file waits only for its own folders, also after a change of the generator. `npm test` compiles all. */
+export const setup = ({ vitest }) =>
+  compileTests({ neededBy: vitest.state.getPaths(), keepsOlderReleases: true });
