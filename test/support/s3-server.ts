@@ -111,7 +111,7 @@ export function shareS3Server(
   afterAll(async () => (await started)?.close());
   return (context) => {
     if (!started && spawnSync('weed', ['version']).error) {
-      const reason = 'there is no weed on this machine (SeaweedFS, which conda-forge has as seaweedfs)';
+      const reason = 'there is no weed on this computer (SeaweedFS, which conda-forge has as seaweedfs)';
       console.warn(`NOT RUN, because ${reason}: ${context.task.name}`);
       context.skip(reason);
     }

@@ -48,7 +48,7 @@ export function findChromium(): string | undefined {
 export function chromiumFor(context: TestContext): string {
   const chromium = findChromium();
   if (chromium !== undefined) return chromium;
-  const reason = 'there is no Chromium on this machine (apt-get install chromium)';
+  const reason = 'there is no Chromium on this computer (apt-get install chromium)';
   console.warn(`NOT RUN, because ${reason}: ${context.task.name}`);
   return context.skip(reason);
 }

@@ -165,7 +165,7 @@ function nextSteps(
         ]
       : [
           '  npm test            tests the machine with simulated faults',
-          '  npm start           starts a cluster of three nodes on this machine',
+          '  npm start           starts a cluster of three nodes on this computer',
           '  npm run dev         starts one node, which runs your new code when you save a file',
           '  npm run client      calls the cluster; run it in another terminal',
         ]),

@@ -8,7 +8,7 @@ import { expect, onTestFinished, type TestContext } from 'vitest';
 export function runPromtool(context: TestContext, args: readonly string[], input = ''): void {
   const { error, status, stderr, stdout } = spawnSync('promtool', args, { input, encoding: 'utf8' });
   if (error && 'code' in error && error.code === 'ENOENT') {
-    const reason = 'there is no promtool on this machine (apt-get install prometheus)';
+    const reason = 'there is no promtool on this computer (apt-get install prometheus)';
     console.warn(`NOT RUN, because ${reason}: ${context.task.name}`);
     context.skip(reason);
   }

@@ -208,7 +208,7 @@ export class HttpApi implements HttpHandlers {
       throw createRefusal('PermissionDenied', "the page of this request is not in this node's `origins`");
     if (server.authenticates) return;
     if (isMounted) return checkIsLocal(request, server);
-    // A page that makes its own name resolve to this node sends no Origin with GET, but has no token either.
+    // Check the Host against DNS rebinding, because the GET requests of such a page have no Origin.
     if (isOwnHost(request)) return;
     if (origins.some((each) => new URL(each).host === host)) return;
     const message = `without authentication, this node serves no proxy and no foreign host, got ${quote(host)}; set a secret, or add it to \`origins\``;
