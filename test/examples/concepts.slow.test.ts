@@ -2,8 +2,8 @@
 import { connect } from 'decoraft/client';
 import { startNode } from 'decoraft/server';
 import { beforeEach, expect, it, onTestFinished, vi } from 'vitest';
-import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';
 import { Counter } from '../../examples/counter/src/generated/operations.js';
+import { createAppClient } from '../support/counter-app.js';
 import { freePeers } from '../support/node-process.js';
 
 let addresses: string[];
@@ -11,7 +11,7 @@ let addresses: string[];
 beforeEach(async () => {
   const peers = await freePeers(['a']);
   addresses = Object.values(peers);
-  const node = await startNode({ id: 'a', peers, dataDir: ':memory:', machines: { visits: new Counter() } });
+  const node = await startNode({ id: 'a', peers, dataDir: ':memory:', machines: { counter: new Counter() } });
   // These callbacks run in reverse order, so the clients close before the node.
   onTestFinished(() => node.close());
 });
@@ -19,22 +19,22 @@ beforeEach(async () => {
 it('a client connects, calls and drains', async () => {
   const { signal } = new AbortController();
   const cluster = await connect(addresses);
-  const visits = new CounterClient(cluster, 'visits');
-  const count = await visits.add(1);
-  await visits.with({ timeoutMs: 10_000, signal }).add(1);
+  const { counter } = createAppClient(cluster);
+  const count = await counter.add(1);
+  await counter.with({ timeoutMs: 2_000, signal }).add(1);
   await cluster.drain();
   expect([count, cluster.status]).toEqual([1, 'closed']);
 });
 
 it('a batch runs in the order of the calls', async () => {
-  const { visits } = await openClient();
-  const counts = await Promise.all([visits.add(1), visits.add(1), visits.add(1)]); // [1, 2, 3]
+  const { counter } = await openClient();
+  const counts = await Promise.all([counter.add(1), counter.add(1), counter.add(1)]); // [1, 2, 3]
   expect(counts).toEqual([1, 2, 3]);
 });
 
 it('the signal of a session aborts when the session ends', async () => {
-  const { cluster, visits } = await openClient();
-  await visits.add(1);
+  const { cluster, counter } = await openClient();
+  await counter.add(1);
   const stopWork = vi.fn<() => void>();
   const signal = await cluster.confirmSession();
   signal.addEventListener('abort', stopWork);
@@ -44,36 +44,36 @@ it('the signal of a session aborts when the session ends', async () => {
 });
 
 it('queries take a level of consistency or a read token', async () => {
-  const { cluster, visits } = await openClient();
-  const { visits: otherVisits } = await openClient();
-  await visits.add(1);
-  const own = await visits.current(); // includes that visit, on any node
-  const latest = await visits.with({ consistency: 'linearizable' }).current();
+  const { cluster, counter } = await openClient();
+  const { counter: otherCounter } = await openClient();
+  await counter.add(1);
+  const own = await counter.current();
+  const latest = await counter.with({ consistency: 'linearizable' }).current();
   // On the first server, after the command:
   const readToken = cluster.readToken();
   // On the second server:
-  const shown = await otherVisits.with({ readToken }).current();
+  const shown = await otherCounter.with({ readToken }).current();
   expect([own, latest, shown]).toEqual([1, 1, 1]);
 });
 
 it('a callback receives events until it unsubscribes', async () => {
-  const { visits } = await openClient();
+  const { counter } = await openClient();
   const show = vi.fn<(count: number) => void>();
-  const stop = await visits.onChanged((count) => show(count));
-  await visits.add(1);
+  const stop = await counter.onChanged((count) => show(count));
+  await counter.add(1);
   await expect.poll(() => show.mock.calls).toEqual([[1]]);
-  stop.onGap(async () => show(await visits.current()));
+  stop.onGap(async () => show(await counter.current()));
   await stop();
   const reason = await stop.ended; // an error, or undefined if you have unsubscribed
   expect(reason).toBeUndefined();
 });
 
 it('a loop receives each event', async () => {
-  const { visits } = await openClient();
+  const { counter } = await openClient();
   const save = vi.fn<(count: number) => Promise<void>>();
-  const changes = visits.onChanged();
+  const changes = counter.onChanged();
   await changes.ready; // from here on, no event is missed
-  await visits.add(3);
+  await counter.add(3);
   for await (const count of changes) {
     await save(count);
     if (count >= 3) break; // unsubscribes
@@ -82,9 +82,9 @@ it('a loop receives each event', async () => {
 });
 
 it('a live query reports its status and value', async () => {
-  const { visits } = await openClient();
+  const { counter } = await openClient();
   const render = vi.fn<(...args: unknown[]) => void>();
-  const query = visits.live.current();
+  const query = counter.live.current();
   const unsubscribe = query.subscribe(({ status, value, error }) => render(status, value, error));
   await expect.poll(() => render.mock.lastCall).toEqual(['live', 0, undefined]);
   unsubscribe();
@@ -93,5 +93,5 @@ it('a live query reports its status and value', async () => {
 async function openClient() {
   const cluster = await connect(addresses);
   onTestFinished(() => cluster.close());
-  return { cluster, visits: new CounterClient(cluster, 'visits') };
+  return { cluster, ...createAppClient(cluster) };
 }

@@ -123,9 +123,10 @@ describe('a page in Chromium', () => {
     const addresses = ['', ...Object.values(peers)];
     const example = documentedFiles().get('page.ts') ?? '';
     const text = example.replaceAll(GUIDE_NODES, (_, number: string) => addresses[Number(number)] ?? '');
-    ({ code } = await bundle('examples/counter/src/page.ts', text));
+    const source = text.replace('./generated/client.js', './counter-app.js');
+    ({ code } = await bundle('test/support/page.ts', source));
     for (const id of Object.keys(peers)) {
-      const machines = { visits: new Counter() };
+      const machines = { counter: new Counter() };
       const origins = [server.origin];
       later(await startNode({ id, dataDir: ':memory:', peers, machines, origins, logger: silent }));
     }

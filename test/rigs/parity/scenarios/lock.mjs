@@ -48,7 +48,6 @@ export const scenarios = [
   },
   {
     rows: [
-      'Automatic extension | in using | always',
       'held.extend(5000) | automatic',
       "redlock.using(['printer'], 5000, (signal) => …) | lock.using(({ signal, token }) => …)",
     ],
@@ -78,7 +77,7 @@ export const scenarios = [
     ],
   },
   {
-    rows: ['Time limit per lock | yes | maxHoldMs of using'],
+    rows: ["a lock's duration | maxHoldMs of using"],
     async theirs({ isFree, redlock }) {
       await redlock.acquire(['printer'], 2_000);
       return [await isFree(), await until(isFree)];
@@ -93,7 +92,7 @@ export const scenarios = [
     both: [false, true],
   },
   {
-    rows: ['Abort signal | when an extension fails | before the lock can pass on'],
+    rows: ['aborts when an extension fails | aborts before the lock can pass on'],
     // Both holders are cut off in silence. An extension that has no response does not fail.
     async theirs({ isFree, Redlock, world }) {
       const proxies = await Promise.all(['a', 'b', 'c'].map((name) => world.connectRedisThroughProxy(name)));
@@ -122,7 +121,7 @@ export const scenarios = [
     ],
   },
   {
-    rows: ['Fencing token | no | yes'],
+    rows: ['no fencing token | token'],
     async theirs({ redlock }) {
       const getValue = () =>
         redlock.acquire(['printer'], 5_000).then((held) => held.release().then(() => held.value));
@@ -139,7 +138,7 @@ export const scenarios = [
     differ: [{ grows: false }, { grows: true }],
   },
   {
-    rows: ['Waiting | retries | in order of arrival'],
+    rows: ['waits by retrying | waits in order of arrival'],
     async theirs({ redlock }) {
       const [held, order] = [await redlock.acquire(['printer'], 60_000), []];
       const wait = (name, retryDelay) =>
@@ -176,10 +175,7 @@ export const scenarios = [
     both: { releasedInTime: 'acquired', neverReleased: 'refused' },
   },
   {
-    rows: [
-      'Several resources at once | yes | yes',
-      "redlock.acquire(['a', 'b'], 5000) | new Lock(cluster, 'locks', ['a', 'b']).acquire()",
-    ],
+    rows: ["redlock.acquire(['a', 'b'], 5000) | new Lock(cluster, 'locks', ['a', 'b']).acquire()"],
     async theirs({ isFree, redlock }) {
       await redlock.acquire(['a', 'b'], 60_000);
       const overlapping = await redlock.acquire(['c', 'b'], 60_000, { retryCount: 0 }).catch(() => undefined);

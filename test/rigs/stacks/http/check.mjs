@@ -24,15 +24,16 @@ const whenReady = (node) =>
 
 void test('curl and a generated Python client call a node as the page says', async () => {
   await reader.run(`python3 -m venv ${quote(python)} && pip install --quiet -r ${here('requirements.txt')}`);
+  await reader.createProject('visits');
   Object.assign(reader.env, { DECORAFT_ID: 'a', DECORAFT_PEERS: `a=${address}` });
-  const { servers } = await reader.follow('1. Start a node');
+  const { servers } = await reader.follow('Start a node');
   await whenReady(address);
-  assert.equal((await reader.follow('2. Call it', '3. Retry safely')).output, '221["home"]33');
-  const problem = reader.blocks('4. Handle errors').find(({ language }) => language === 'json').code;
-  assert.deepEqual(JSON.parse((await reader.follow('4. Handle errors')).output), JSON.parse(problem));
-  const [live, events] = (await reader.follow('5. Follow changes')).servers;
+  assert.equal((await reader.follow('Call it', 'Retry safely')).output, '22null["home"]33');
+  const problem = reader.blocks('Handle errors').find(({ language }) => language === 'json').code;
+  assert.deepEqual(JSON.parse((await reader.follow('Handle errors')).output), JSON.parse(problem));
+  const [live, events] = (await reader.follow('Follow changes')).servers;
   await Promise.all([live.waitFor(/^data: 3$/m), events.waitFor(/^id: /m)]);
-  const { output } = await reader.follow('6. Generate a client');
+  const { output } = await reader.follow('Generate a client');
   assert.match(output, /^4(\.0)?$/m);
   assert.doesNotMatch(output, /warning/i);
   await Promise.all([live.waitFor(/^data: 4$/m), events.waitFor(/^data: 1$/m)]);
