@@ -16,6 +16,20 @@ const ROWS: readonly (readonly string[])[] = [
       .slice(1, -1)
       .map((cell) => cell.trim().replaceAll(/^`+ ?| ?`+$|\\/g, '')),
   ),
+  ['number', '5'],
+  ['"tea" | "coffee"', '"beer"', NOTHING],
+  ['{ email: string } | { phone: string }', '{ email: "a", phone: "1" }'],
+  ['{ email: string } | { phone: string }', '{ email: "a", phone: 1 }', '{ email: "a" }'],
+  [
+    '{ ok: true; id: number } | { ok: false; why: string }',
+    '{ ok: true, id: 1, why: "" }',
+    '{ ok: true, id: 1 }',
+  ],
+  ['{ card: string; iban?: never }', '{ card: "1", iban: "2" }', NOTHING],
+  ['Partial<Record<"en" | (string & {}), string>>', '{ en: "Hi", fr: "Salut" }'],
+  ['Record<number, string>', '{ 1: "a", one: "b" }', '{ 1: "a" }'],
+  // As in the compiler, a placeholder ends where the next fixed text first occurs.
+  ['`${string}-${number}`', '"a-b-1"', NOTHING],
   ['{ user: string } | { user: string; until: Date }', '{ user: "a", until: new Date(0) }'],
   ['{ from: Date } | { to: Date; by: string }', '{ from: new Date(0), to: new Date(1) }'],
   ['{ a: { b: 1 } } | { a: { c: bigint } }', '{ a: { b: 1, c: 2n, d: 3 } }', '{ a: { b: 1, c: 2n } }'],

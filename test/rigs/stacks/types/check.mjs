@@ -9,7 +9,8 @@ const MACHINE = 'src/users.machine.ts';
 const readHere = (name) => readFileSync(join(import.meta.dirname, name), 'utf8');
 
 void test('the page prints what its comments say', async () => {
-  const { output } = await reader.follow('1. Install', '2. Declare the schema', '3. Read the issues');
+  await reader.createProject('signup');
+  const { output } = await reader.follow('Schemas');
   const lines = Array.from(reader.read('src/main.ts').matchAll(/\/\/ prints: (.*)/g), ([, line]) => line);
   assert.equal(lines.length, 2);
   for (const line of lines) assert.ok(output.includes(`${line}\n`), output);
