@@ -1,7 +1,6 @@
 import { readFileSync } from 'node:fs';
-import { fileURLToPath } from 'node:url';
 import { describe, expect, test } from 'vitest';
-import { type Change, compareWith, generate, readLock, RULES, writeFiles } from '../src/index.js';
+import { type Change, compareWith, generate, readLock, RULES, VERDICTS, writeFiles } from '../src/index.js';
 import { lockText } from '../src/lock/lock-text.js';
 import { type Row, ROWS } from './lock-rows.js';
 import { release, Workspace } from './workspace.js';
@@ -75,26 +74,22 @@ describe('a change of a class', () => {
   });
 });
 
-describe('docs', () => {
-  const read = (path: string): string =>
-    readFileSync(fileURLToPath(new URL(`../../docs/${path}`, import.meta.url)), 'utf8');
+const PAGE_START = `# Changes
 
-  test('lists each rule with its verdict, reason and remedy', () => {
-    const sections = read('reference/changes.md').split(/^## /m).slice(1);
-    const entries = sections.flatMap((section) => {
-      const [verdict = ''] = section.split('\n');
-      return [...section.matchAll(/^- `([a-z-]+)`: (.+)$/gm)].map(([, rule, words]) => [
-        rule,
-        verdict,
-        words,
-      ]);
-    });
-    const expected = Object.entries(RULES).map(([rule, entry]) => {
+The rules of \`decoraft check\`, which compares your classes with their last [release](../changes/releases.md). \`decoraft explain CODE\` prints one rule.
+
+This page is generated from \`codegen/src/lock/rules.ts\` by \`npm run build && npx vitest run lock-rules --update\`.
+`;
+
+// `decoraft explain` parses the headings and the list items.
+test('docs/reference/changes.md lists each rule with its verdict, reason and remedy', async () => {
+  const sections = VERDICTS.toReversed().map((verdict) => {
+    const rules = Object.entries(RULES).filter(([, entry]) => entry.verdict === verdict);
+    const items = rules.map(([rule, entry]) => {
       const remedy = 'remedy' in entry ? ` ${entry.remedy}` : '';
-      return [rule, entry.verdict, `${entry.why}.${remedy}`];
+      return `- \`${rule}\`: ${entry.why}.${remedy}\n`;
     });
-    const texts = (given: readonly (readonly (string | undefined)[])[]): readonly string[] =>
-      given.map((entry) => entry.join(' | ')).toSorted();
-    expect(texts(entries)).toEqual(texts(expected));
+    return `## ${verdict}\n\n${items.join('')}`;
   });
+  await expect([PAGE_START, ...sections].join('\n')).toMatchFileSnapshot('../../docs/reference/changes.md');
 });

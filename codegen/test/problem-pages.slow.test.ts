@@ -1,14 +1,21 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, test } from 'vitest';
-import { PROBLEM_CODES, writeFiles } from '../src/index.js';
+import { type Problem, PROBLEM_CODES, writeFiles } from '../src/index.js';
 import { release, run, Workspace } from './workspace.js';
 
 const directory = fileURLToPath(new URL('../../docs/reference/problems/', import.meta.url));
-const pages = readdirSync(directory).map((name) => readFileSync(`${directory}${name}`, 'utf8'));
+const pages = readdirSync(directory).map((name) => ({
+  path: `${directory}${name}`,
+  /** Without the generated reports. */
+  text: readFileSync(`${directory}${name}`, 'utf8').replaceAll(/^Report:\n\n```text\n[^]*?^```\n\n/gm, ''),
+}));
+
+const UPDATE = 'npm run build && npx vitest run problem-pages --update';
 
 interface Entry {
   readonly code: string;
+  readonly hasDescription: boolean;
   /** The class as it was released, and as it was generated last. */
   readonly released: string | undefined;
   readonly generated: string | undefined;
@@ -22,10 +29,10 @@ interface Example {
   readonly text: string;
 }
 
-const ENTRY = /^[^]+?\n\nWrong:\n\n```(\w+)\n([^]+?)\n```\n\nRight:\n\n```(\w+)\n([^]+?)\n```\n$/;
+const ENTRY = /(?:^|\n\n)Wrong:\n\n```(\w+)\n([^]+?)\n```\n\nRight:\n\n```(\w+)\n([^]+?)\n```\n$/;
 
 const entries = pages
-  .flatMap((page) => page.split(/^## /m).slice(1))
+  .flatMap(({ text }) => text.split(/^## /m).slice(1))
   .map((text): Entry => {
     const [code = ''] = text.split('\n');
     const body = `${text.slice(code.length).trim()}\n`;
@@ -35,6 +42,7 @@ const entries = pages
     );
     return {
       code,
+      hasDescription: !/^(Released|Generated|Wrong):/.test(body),
       released,
       generated,
       wrong: { language, text: wrong },
@@ -47,17 +55,29 @@ describe('docs/reference/problems', () => {
     expect(entries.map(({ code }) => code).toSorted()).toEqual([...PROBLEM_CODES].toSorted());
   });
 
-  test('has a description, a wrong and a right example in each entry', () => {
-    const incomplete = entries.filter(({ wrong, right }) => wrong.text === '' || right.text === '');
+  test('has a wrong and a right example in each entry, and a description unless it has a report', () => {
+    const incomplete = entries.filter(
+      ({ hasDescription, right, wrong }) =>
+        wrong.text === '' || right.text === '' || (wrong.language !== 'ts' && !hasDescription),
+    );
     expect(incomplete.map(({ code }) => code)).toEqual([]);
   });
 
-  test('the generator reports the problem in each wrong example', () => {
+  test('the generator reports the problem in each wrong example, as the pages show', async () => {
     const problems = getProblems(({ wrong }) => wrong);
+    const getReports = (code: string) => (problems.get(code) ?? []).filter((each) => each.code === code);
     const tsEntries = entries.filter(({ wrong }) => wrong.language === 'ts');
     expect(tsEntries.length).toBeGreaterThan(50);
-    const undetected = tsEntries.filter(({ code }) => !problems.get(code)?.includes(code));
+    const undetected = tsEntries.filter(({ code }) => getReports(code).length === 0);
     expect(undetected.map(({ code }) => code)).toEqual([]);
+
+    for (const { path, text } of pages) {
+      const sections = text.split(/^(?=## )/m).map((section) => {
+        const [, code = ''] = /^## (.*)/.exec(section) ?? [];
+        return section.replace(/^(?=Right:$)/m, () => formatReports(getReports(code)));
+      });
+      await expect(sections.join('')).toMatchFileSnapshot(path, `to update the reports, run: ${UPDATE}`);
+    }
   });
 
   test('a command for timers that users could call stops the generator', () => {
@@ -89,8 +109,19 @@ function createWorkspace(): Workspace {
   });
 }
 
-/** Runs all examples at once, each in its own directory. Returns the reported codes by entry. */
-function getProblems(getExample: (entry: Entry) => Example): ReadonlyMap<string, readonly string[]> {
+/** Returns the block that follows a wrong example, or nothing if the generator has not read the example. */
+function formatReports(problems: readonly Problem[]): string {
+  if (problems.length === 0) return '';
+  const reports = problems.map(({ message, remedy, severity, subject }) => {
+    const parts = [severity, subject, message].filter((part) => part !== '');
+    // The ID of a draft depends on all other examples.
+    return `${parts.join(': ')}\n    ${remedy.replace(/(?<=--from )[\da-f]{12}/, '3f2a9c41d07e')}\n`;
+  });
+  return `Report:\n\n\`\`\`text\n${reports.join('')}\`\`\`\n\n`;
+}
+
+/** Runs all examples at once, each in its own directory. Returns the reported problems by entry. */
+function getProblems(getExample: (entry: Entry) => Example): ReadonlyMap<string, readonly Problem[]> {
   const workspace = createWorkspace();
   const generate = (getText: (entry: Entry) => string | undefined) => {
     for (const entry of entries) {
@@ -101,11 +132,11 @@ function getProblems(getExample: (entry: Entry) => Example): ReadonlyMap<string,
   };
   release(generate(({ released }) => released));
   writeFiles(generate(({ generated }) => generated));
-  const found = new Map<string, string[]>();
+  const found = new Map<string, Problem[]>();
   const collect = ({ problems, warnings }: ReturnType<typeof run>): void => {
-    for (const { code, position } of [...problems, ...warnings]) {
-      const entry = position?.file.split('/')[0] ?? '';
-      found.set(entry, [...(found.get(entry) ?? []), code]);
+    for (const problem of [...problems, ...warnings]) {
+      const entry = problem.position?.file.split('/')[0] ?? '';
+      found.set(entry, [...(found.get(entry) ?? []), problem]);
     }
   };
   collect(generate((entry) => (getExample(entry).language === 'ts' ? getExample(entry).text : undefined)));

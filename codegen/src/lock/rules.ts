@@ -3,7 +3,7 @@ export const VERDICTS = ['safe', 'breaks clients', 'drops data', 'breaks the log
 
 export type Verdict = (typeof VERDICTS)[number];
 
-/** Every rule has an entry in docs/reference/changes.md. */
+/** `lock-rules.test.ts` generates docs/reference/changes.md from these entries. */
 interface RuleEntry {
   readonly verdict: Verdict;
   readonly why: string;
@@ -17,6 +17,7 @@ const log = (why: string, remedy: string): RuleEntry => ({ verdict: 'breaks the 
 
 const ADD_NEW_COMMAND = 'Add a new command, and keep this one until no client calls it.';
 
+/** All kinds of changes that `decoraft check` reports, each with its verdict. */
 export const RULES = {
   'machine-added': safe('no client or log refers to it yet'),
   'machine-renamed': safe(
