@@ -25,6 +25,7 @@ const CHECKS = {
   packages: {
     'generated code': 'node scripts/generate.mjs --check',
     'unused code': 'npx knip',
+    'generated reference': 'node scripts/reference/main.mjs --check',
     'TypeScript 5.9': 'node node_modules/typescript-5.9/bin/tsc -p test/tsconfig.users.json',
     'TypeScript 6': 'node node_modules/typescript/bin/tsc -p test/tsconfig.users.json',
   },

@@ -39,11 +39,12 @@ export interface Generator {
   generate(): GenerateResult;
 }
 
-/** Loads, reads, checks and emits, once. Writes nothing but its cache: pass the result to `writeFiles`. */
+/** Runs the generator once. Writes nothing but its cache: pass the result to `writeFiles`. */
 export function generate(options: GenerateOptions): GenerateResult {
   return createGenerator(options).generate();
 }
 
+/** Creates a generator for repeated runs, as in watch mode. */
 export function createGenerator(given: GenerateOptions): Generator {
   const options = normalizePaths(given);
   let last: ReadonlyMap<string, OpenProject> = new Map();

@@ -1,5 +1,5 @@
 /**
- * # Codegen
+ * # The generator as a library
  *
  * Reads decorated classes with the TypeScript compiler, checks them, and writes a typed client and an
  * operation table for each. Never runs user code, writes nothing while there is a problem, and produces the

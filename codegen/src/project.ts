@@ -10,6 +10,7 @@ import type { Problem } from './problem.js';
 import type { Application, Build } from './releases/plan.js';
 import { DEFAULT_OPTIONS } from './user-project.js';
 
+/** Options of `generate` and `createGenerator`. */
 export interface GenerateOptions {
   /** Absolute path. Patterns and problem positions are relative to it. */
   readonly cwd: string;

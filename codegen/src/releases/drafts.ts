@@ -13,7 +13,11 @@ const KEPT_DRAFTS = 1_000;
 /** Deleting reads all manifests, so it waits for this number of drafts. */
 const MAX_DRAFTS = 1_100;
 
-/** @param root The directory of the lock. */
+/**
+ * Reads a draft: generated code that was perhaps never released.
+ *
+ * @param root The directory of the lock.
+ */
 export function readDraft(root: string, id: string): KeptCode | undefined {
   const directory = `${root}/${DRAFTS_DIRECTORY}`;
   const manifest = readManifest(`${directory}/${id}.txt`);

@@ -154,7 +154,7 @@ export function listHashes({ descriptions, modules }: ReleaseManifest): readonly
   return [...Object.values(descriptions), ...modules];
 }
 
-/** Returns `undefined` for a file that is not a manifest. */
+/** Parses the path of a release's manifest; `undefined` for any other file. */
 export function parseReleasePath(path: string): (ReleaseName & Pick<Release, 'isPruned'>) | undefined {
   const [, number, id, pruned] = MANIFEST_NAME.exec(basename(path)) ?? [];
   return id === undefined ? undefined : { number: Number(number), id, isPruned: pruned !== undefined };

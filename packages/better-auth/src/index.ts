@@ -1,5 +1,5 @@
 /**
- * # Login
+ * # Users and members of the login, for machines
  *
  * `@decoraft/better-auth`: reads the records of Better Auth in access rules, queries and commands. A live query runs
  * again when a record changes that it has read. These functions check no access, and return no secret field.
@@ -82,7 +82,7 @@ export function listMemberships(userId: string, page: PageRequest): RecordPage<M
   return findMembers({ userId }, page);
 }
 
-/** Returns `undefined` for an unknown or deleted user. {@link getRecord} also returns additional fields. */
+/** Returns a user; `undefined` for an unknown or deleted one. {@link getRecord} also returns additional fields. */
 export function getUser(id: string): User | undefined {
   const user = getRecord<User>('user', id);
   if (!user) return undefined;
@@ -90,7 +90,10 @@ export function getUser(id: string): User | undefined {
   return { id, name, email, emailVerified, createdAt, ...(image !== undefined && { image }) };
 }
 
-/** Returns `undefined` for an unknown or deleted organisation. {@link getRecord} also returns additional fields. */
+/**
+ * Returns an organisation; `undefined` for an unknown or deleted one. {@link getRecord} also returns additional
+ * fields.
+ */
 export function getOrganization(id: string): Organization | undefined {
   const organization = getRecord<Organization>('organization', id);
   if (!organization) return undefined;

@@ -23,8 +23,9 @@ const USER_CACHE_MS = 60_000;
 type Handler<Request, Response> = (request: Request, response: Response) => Promise<unknown>;
 
 /**
- * For the routes that need no login, such as those that check a password. Runs one request at a time, and the address
- * with the fewest recent requests goes first. Each call of this function makes a queue of its own, so a flood of sign-ups need not delay the logins.
+ * Limits the routes that need no login, such as those that check a password, with a fair queue by IP address. Runs
+ * one request at a time, and the address with the fewest recent requests goes first. Each call of this function
+ * makes a queue of its own, so a flood of sign-ups need not delay the logins.
  *
  * After two seconds of hashing in a burst, the queue hashes for a quarter of the time: about three passwords a second.
  * No other time counts, such as a wait for the cluster. For that, it wraps the password functions of `auth`.
@@ -49,8 +50,9 @@ export function queueByAddress<Request extends IncomingMessage, Response extends
 }
 
 /**
- * For the routes that need a login. Like {@link queueByAddress}, but it counts the requests of each user, whatever the
- * number of her logins and addresses. Up to eight users have one running request each.
+ * Limits the routes that need a login, with a fair queue by user. Like {@link queueByAddress}, but it counts the
+ * requests of each user, whatever the number of her logins and addresses. Up to eight users have one running request
+ * each.
  *
  * A request without the cookie of a stored session receives the status 401 at once.
  */

@@ -25,6 +25,7 @@ interface Auth<Found extends Login> extends AuthContext {
   };
 }
 
+/** Options of {@link createLoginToken}. */
 export interface LoginTokenOptions<Found> extends Pick<TokenOptions, 'secret'> {
   /** The headers of the request, with its cookie. */
   readonly headers: Headers;

@@ -25,7 +25,7 @@ export const CREDENTIALS_HELP =
 
 /**
  * Reads credentials from the environment or, if that has none, from `.env`. There are no options for them,
- * because every user of a machine can list the arguments of its processes.
+ * because every user of a host can list the arguments of its processes.
  *
  * @throws DecoraftError `InvalidArgument` if there are none, but a misspelled variable.
  */

@@ -118,6 +118,7 @@ function createCodeFrame(file: string, line: number, column: number): string {
   return `${margin}${text}\n${' '.repeat(margin.length + column - 1)}^`;
 }
 
+/** Options of the Vite plugin. */
 export interface DecoraftOptions extends Omit<GenerateOptions, 'cwd'> {
   /** Directory to search for machines, relative to vite's `root`. Default: `root`. */
   readonly cwd?: string;
@@ -135,7 +136,7 @@ export interface DecoraftOptions extends Omit<GenerateOptions, 'cwd'> {
   readonly users?: readonly DevUser[];
 }
 
-/** Creates the plugin. It starts when vite has resolved its configuration. */
+/** Creates the Vite plugin. It starts when vite has resolved its configuration. */
 export function decoraft(options: DecoraftOptions = {}): DecoraftPlugin {
   let run: PluginState | undefined;
   /** Only a build has a release. */

@@ -1,5 +1,5 @@
 /**
- * # Collections
+ * # Ready-made machines, for nodes
  *
  * Ready-made replicated machines, built only on Decoraft's public API and its code generator. Nodes host
  * them: `machines: { users: new ReplicatedMap() }`. Clients in `@decoraft/collections/client` call them:

@@ -19,6 +19,7 @@ const REFUSALS: ReadonlySet<ErrorCode> = new Set([
 
 type Key = string | number;
 
+/** Options of `useEditableList`. */
 export interface EditOptions<Item> {
   /** Returns the identity of an item. The page must choose that of a new item, and send it with the command. */
   readonly getKey: (item: Item) => string | number;

@@ -1,5 +1,5 @@
 /**
- * # React bindings
+ * # React hooks, for browsers
  *
  * Hooks for React 18 and 19. They take the methods of generated clients, so they need no provider. Create a
  * client outside of components, or in `useMemo`.
@@ -190,6 +190,7 @@ export function useEditableList<Args extends readonly [...unknown[], PageRequest
  */
 export type OptimisticUpdate = <Value>(query: LiveQuery<Value>, update: (value: Value) => Value) => void;
 
+/** Options of {@link useCommand} and {@link useAction}. */
 export interface CommandOptions<Args extends readonly unknown[]> {
   /** Called with the arguments of each run. See `LiveQuery.optimistic`. */
   readonly optimistic?: (update: OptimisticUpdate, ...args: Args) => void;
@@ -262,6 +263,7 @@ function useCalls<Args extends readonly unknown[], Result>(
   return { state: { run, isPending: pending > 0, error }, clearError };
 }
 
+/** Options of {@link useEvent}. */
 export interface EventOptions {
   /**
    * Called once the client has subscribed again after events may have been missed, for example while a laptop slept.

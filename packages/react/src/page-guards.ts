@@ -20,8 +20,9 @@ export function useLeaveWarning(hasUnsaved: boolean): void {
 }
 
 /**
- * Call it before a step that loses unsaved changes without the browser's warning, such as a logout or a change of the
- * route. If there are such changes, it shows `question` in a dialog. After a yes, the browser does not warn again.
+ * Shows `question` in a dialog if there are unsaved changes. Call it before a step that loses unsaved changes
+ * without the browser's warning, such as a logout or a change of the route. After a yes, the browser does not warn
+ * again.
  *
  * @returns Whether the step may continue.
  */

@@ -80,7 +80,7 @@ it.each(['a', 'b'])('node %s has the documented permissions', async (node) => {
     });
     rows.push(`| ${row} | ${(await Promise.all(statuses)).join(' | ')} |`);
   }
-  const page = PAGES.get('docs/access/rules.md')?.replaceAll(/ +/g, ' ');
+  const page = PAGES.get('docs/reference/permissions.md')?.replaceAll(/ +/g, ' ');
   expect(page?.match(/^\|.* 401 \|.*$/gm)).toEqual(rows);
 });
 

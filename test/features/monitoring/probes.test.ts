@@ -2,7 +2,6 @@ import { noopLogger, VirtualClock } from 'decoraft/internal/base';
 import { GroupMeters } from 'decoraft/internal/host';
 import { connect } from 'decoraft/client';
 import { createSecret, type NodeOptions, startNode } from 'decoraft/server';
-import { readFileSync } from 'node:fs';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { Counter } from '../../../examples/counter/src/counter.machine.js';
 import { CounterClient } from '../../../examples/counter/src/generated/counter.client.js';
@@ -60,6 +59,12 @@ describe("a node's port", () => {
     expect(metrics.get('decoraft_request_errors_total{code="Unimplemented"}')).toBeGreaterThan(0);
     for (const name of ['disk_free', 'disk_size', 'log_size', 'snapshot_size']) {
       expect(metrics.get(`decoraft_${name}_bytes{group="main"}`)).toBeGreaterThan(0);
+    }
+    // The generator of the reference infers the labels from the source.
+    for (const [, name, type, labels = ''] of text.matchAll(/^# TYPE (\S+) (\w+)\n\w+(\{.*\})?/gm)) {
+      const names = labels.match(/(?<=[{,])(?!group=|le=)\w+(?==")/g) ?? [];
+      const row = `| \`${name}\` | ${type} | ${names.map((label) => `\`${label}\``).join(', ')}`;
+      if (name !== 'decoraft_problems') expect(PAGES.get('docs/reference/metrics.md')).toContain(row);
     }
     runPromtool(context, ['check', 'metrics'], text);
   });
@@ -245,20 +250,5 @@ describe('metrics', () => {
     disk(follower).resume();
     await cluster.during(taking);
     expect(await read()).toBe(0);
-  });
-
-  it('are all documented', () => {
-    const source = ['metrics', 'monitor']
-      .map((name) =>
-        readFileSync(
-          new URL(`../../../packages/decoraft/src/features/monitoring/${name}.ts`, import.meta.url),
-          'utf8',
-        ),
-      )
-      .join('');
-    const names = source.match(/(?<=(?:gauge|counter|histogram)\(\s*')\w+/g) ?? [];
-    const page = PAGES.get('docs/operations/monitoring.md') ?? '';
-    expect(names.length).toBeGreaterThan(30);
-    expect(names.filter((name) => !page.includes(`\`${name.replace('decoraft_', '')}\``))).toEqual([]);
   });
 });

@@ -38,7 +38,7 @@ interface Shortcut {
 export const queuesCommand = defineShortcut({
   title: 'Queues',
   description:
-    'Lists the queues and their problems, or shows one queue, its items in one state, or one item.',
+    'Lists the queues and their problems, or shows one queue, its items in one state, or one item. Actions run without a confirmation.',
   path: {
     queue: 'The name of a queue.',
     'state-or-id': 'ready, delivered, delayed, failed, or the ID of an item.',
@@ -122,7 +122,7 @@ function defineShortcut({ actions, description, path, title }: Shortcut) {
 function addPageOptions(command: Command): Command {
   return command
     .option('--search <text>', 'List only the names that contain this text.')
-    .option('--after <key>', 'List the rows after this key, which the previous output names.');
+    .option('--after <key>', 'List the next 50 rows after this key, which the previous output names.');
 }
 
 interface Source {

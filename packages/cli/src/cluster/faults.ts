@@ -59,8 +59,8 @@ export const faultsCommand = defineClusterCommand({
 export const skipCommand = defineClusterCommand({
   description:
     'Fails the call for which a group waits, so that the group continues. An earlier leader may have ' +
-    'acknowledged that call, so first try to start all nodes. Without --force, shows the call and what ' +
-    'may be lost, and changes nothing.',
+    'acknowledged that call, so first try to start all nodes. Without --force, shows the call and the ' +
+    'possible loss, and changes nothing.',
   define: (command) =>
     command
       .argument('<index>', 'The entry that `decoraft group faults` names.')

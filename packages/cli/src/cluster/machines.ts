@@ -82,8 +82,9 @@ function addCallArguments(command: Command, noun: string): Command {
     )
     .argument(
       '[arguments...]',
-      'Strings need no quotes. Other arguments are JSON: a Date as ISO text, bytes as Base64, a Set ' +
-        'as an array, a Map as an array of pairs.',
+      'Strings need no quotes; put `--` before one that starts with a dash. Other arguments are JSON: a Date as ' +
+        'ISO text, bytes as Base64, a Set as an array, a Map as an array of pairs, undefined as null, and a ' +
+        'bigint as digits, quoted within JSON.',
     );
 }
 

@@ -39,7 +39,15 @@ const SHOWN_PER_CODE = 5;
 export const statusCommand = defineClusterCommand({
   description:
     'Checks all nodes and groups, and lists their problems. Also works without a leader. Says "Healthy" if it has ' +
-    'found none. Exits with 1 while no node may be stopped, because calls fail or a replica does not do its share.',
+    'found none. Exits with 1 while no node may be stopped, because calls fail or redundancy is reduced.\n\n' +
+    'With --json, `healthy` is true if there is no problem. `problems` has one line for each, the most urgent first, ' +
+    'and `problemRecords` has its `code`, `level`, `message`, `remedy`, `group`, `node` and `subject`. ' +
+    '`failureTolerance` is the number of nodes that may still fail: the least of all groups. It counts a voter whose ' +
+    'disk is sound, and that catches up with its leader within 2 s. `undecidedIndex` is the entry for whose ' +
+    'decision the group waits.\n\n' +
+    'With --group, checks only that group, also one that you have started with RaftService yourself. ' +
+    'A token without the role decoraft:admin sees neither the problems of nodes ' +
+    'nor placed groups. So it never gets "Healthy", and gets exit code 1 if the cluster places groups.',
   define: (command) =>
     command.option('--all', 'List all placed groups and all problems, not only the first.'),
   run: withAdmin(async (admin, invocation) => {

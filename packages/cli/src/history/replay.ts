@@ -56,7 +56,7 @@ export const replayCommand = defineHistoryCommand<ReplayFlags>({
     'Runs the history of all groups through your own classes, in this process, and changes nothing. Lists the ' +
     'commands with index, time, caller, arguments and result, unless an option selects another task. Ends at ' +
     'the latest state, or where --at or --before says. --group selects one group with all its parts.\n\n' +
-    'To debug a command: node --inspect-brk node_modules/@decoraft/cli/dist/main.js history replay SOURCE --show INDEX',
+    'To debug a command: `node --inspect-brk node_modules/@decoraft/cli/dist/main.js history replay SOURCE --show INDEX`',
   define(command) {
     addSelection(command)
       .option(

@@ -48,7 +48,7 @@ export const releaseCommand: CliCommand<ReleaseFlags> = {
     command
       .description(
         'Generates, and keeps the code of all machines as the next numbered release in releases/. ' +
-          'Commit its files: later builds run old log entries with them. Brings back releases that ' +
+          'Commit its files, and never edit them: later builds run old log entries with them. Brings back releases that ' +
           '`git revert` has deleted.\n\n' +
           'Exits with 0 on success, 1 for problems or a missing release, 2 for invalid arguments.',
       )
@@ -56,7 +56,7 @@ export const releaseCommand: CliCommand<ReleaseFlags> = {
       .addOption(
         new Option(
           '--check',
-          'Write nothing; exit with 1 if the application needs a release, a release was deleted, or generated files are stale.',
+          'Write nothing; exit with 1 if the application needs a release, a release was deleted, or generated files are stale. In production, a node refuses code without a release.',
         ).conflicts(['from', 'prune']),
       )
       .option(
@@ -67,7 +67,7 @@ export const releaseCommand: CliCommand<ReleaseFlags> = {
       .addOption(
         new Option(
           '--prune <ref>',
-          'Only delete the releases before those of this revision of git, or lock file: the oldest build that a node or backup may still need.',
+          'Only delete the releases before those of this revision of git, or lock file: the oldest build that a node or backup may still need. Releases that old entities may need stay.',
         ).conflicts('from'),
       )
       .addOption(

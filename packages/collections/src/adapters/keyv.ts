@@ -7,6 +7,7 @@ import type { Data } from '../support/data.js';
 
 const MAX_KEYS_PER_STEP = 1_000;
 
+/** Options of a {@link KeyvStore}. */
 export interface KeyvStoreOptions {
   /** `linearizable` by default: a read sees the writes of all processes. `session` needs no majority. */
   readonly consistency?: Consistency;

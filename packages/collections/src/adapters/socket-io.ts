@@ -12,6 +12,7 @@ import { checkOptionNames, checkPositive, MAX_TIMER_MS } from '../support/calls.
 import { decodeEnvelope, type Envelope } from './envelope.js';
 import { type Receiver, Relay } from './relay.js';
 
+/** Options of {@link createAdapter}. */
 export interface AdapterOptions {
   /** Servers with the same channel form one Socket.IO cluster; `socket.io` by default. */
   readonly channel?: string;

@@ -43,6 +43,7 @@ export const cronDashboard: Dashboard<CronJobs> = createDashboard<CronJobs>({
       title: 'Active',
     },
     running: { name: 'decoraft_cron_running', help: 'Whether a run is in progress.', title: 'Running' },
+    /** It is 0 while the schedule is paused. */
     failing: {
       name: 'decoraft_cron_failing',
       help: 'Whether the latest run has failed, or two of the last ten.',

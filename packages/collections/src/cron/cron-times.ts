@@ -6,7 +6,10 @@ import { TimeZone } from './time-zone.js';
 
 /** Handling of runs that became due while no process was available, or the job was running or paused. */
 export interface MissedRunOptions {
-  /** `latest`, the default, runs once for all of them. `all` runs each, in order. `skip` runs none. */
+  /**
+   * Handling of missed runs. `latest`, the default, runs once for all of them. `all` runs each, in order. `skip`
+   * runs none.
+   */
   readonly missed?: 'latest' | 'all' | 'skip';
   /**
    * With `missed: 'skip'`, the latest run still starts if it is at most this many milliseconds late; 10,000

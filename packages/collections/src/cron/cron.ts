@@ -16,6 +16,7 @@ import { getNextDueMs, type MissedRunOptions, planRun, toSchedule } from './cron
 import { describeForeignSyntax } from './foreign-patterns.js';
 import { CronJobsClient } from './generated/cron-jobs.client.js';
 
+/** Options of {@link Cron.schedule}. */
 export interface CronOptions extends MissedRunOptions, JobOptions {
   /**
    * An IANA name such as `Europe/Berlin`. `UTC` by default, because the local zone may differ between

@@ -59,6 +59,7 @@ export interface LeaderWork extends Pick<Leadership, 'proclaim' | 'term'>, WorkS
 
 type HeldGrant = Grant<Pick<Leadership, 'proclaim' | 'term'>>;
 
+/** Options of {@link LeaderElection.campaign}. */
 export interface CampaignOptions extends WaitOptions {
   /** The value that others see while this client leads, such as its address. Empty by default. */
   readonly value?: string;

@@ -12,6 +12,7 @@ import {
 import { hashJson, hashRequest, StreamedBody } from './fingerprint.js';
 import { record } from './record.js';
 
+/** Options of `idempotent`. */
 export interface IdempotentOptions<Request> {
   /**
    * Returns the ID of the authenticated caller, so that no caller receives the response of another, or fills

@@ -6,6 +6,7 @@ import { isRetryableOrUnknown } from '../support/waiting.js';
 import { createProblem, type Exchange, type HttpRequest, type RawResponse, toHttpError } from './exchange.js';
 import { hashJson } from './fingerprint.js';
 
+/** Options of `rateLimit`. */
 export interface RateLimitOptions<Request> {
   /**
    * Returns the key of a request, or `undefined` for no limit. By default the IPv4 address or IPv6 network.

@@ -3,6 +3,7 @@ import { ReplicatedMapClient } from '../map/replicated-map.js';
 import { callInSession, checkPositive, describeFailedCall, refuseActAs, warn } from '../support/calls.js';
 import { toHttpError } from './exchange.js';
 
+/** Options of `createSessionStore`. */
 export interface SessionStoreOptions {
   /** Time to live of a session whose cookie has no expiry, in milliseconds; 24 hours by default. */
   readonly ttlMs?: number;

@@ -36,6 +36,7 @@ import {
 } from './queue-state.js';
 import { consume } from './queue-worker.js';
 
+/** Options of `Queue.receive`. */
 export interface ReceiveOptions extends WaitOptions {
   /** Maximum number of items, 1 to 1,000; 1 by default. */
   readonly max?: number;
@@ -84,6 +85,7 @@ export interface Delivery<Item> {
   reject(options?: RejectOptions): Promise<void>;
 }
 
+/** Options of `Delivery.reject`. */
 export interface RejectOptions {
   /** Delay before the item is delivered again, in milliseconds; 0 by default. A negative one counts as 0. */
   readonly delayMs?: number;
@@ -141,6 +143,7 @@ export interface ConsumeOptions extends JobOptions {
   readonly onFailed?: (error: unknown, delivery: Delivery<unknown>) => unknown;
 }
 
+/** Options of `Queue.enqueue`. */
 export interface EnqueueOptions extends ItemOptions {
   /** Delay before the item becomes visible, in milliseconds; 0 by default. A negative one counts as 0. */
   readonly delayMs?: number;

@@ -68,8 +68,10 @@ export const queuesDashboard: Dashboard<Queues> = createDashboard<Queues>({
       title: 'Failed',
       tone: 'bad',
     },
+    /** It excludes the delay of the item, and is 0 if no item is ready. */
     waitSeconds: { name: 'decoraft_queue_oldest_ready_seconds', help: 'Wait of the oldest ready item.' },
     paused: { name: 'decoraft_queue_paused', help: 'Whether deliveries are paused.' },
+    /** The three counters cover the 1,000 queues that were last active. */
     enqueuedTotal: { name: 'decoraft_queue_enqueued_total', help: 'Enqueued items.' },
     completedTotal: { name: 'decoraft_queue_completed_total', help: 'Acknowledged items.' },
     failedTotal: { name: 'decoraft_queue_failed_total', help: 'Items that have used all their attempts.' },

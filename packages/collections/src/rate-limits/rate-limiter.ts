@@ -3,6 +3,7 @@ import { callInSession, checkPositive, refuseActAs } from '../support/calls.js';
 import { RateLimitsClient } from './generated/rate-limits.client.js';
 import type { RatePolicy } from './rate-limits.machine.js';
 
+/** Options of a {@link RateLimiter}. */
 export interface RateLimiterOptions {
   /** Permits per key and window, for all processes together. */
   readonly limit: number;

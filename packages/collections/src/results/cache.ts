@@ -12,6 +12,7 @@ import type { Data } from '../support/data.js';
 import type { ResultStoreClient } from './generated/result-store.client.js';
 import { type Flight, SingleFlight, type StoreOptions } from './single-flight.js';
 
+/** Options of a {@link Cache}. */
 export interface CacheOptions extends StoreOptions {
   /** Time to live of an entry, in milliseconds; 300,000 by default. */
   readonly ttlMs?: number;

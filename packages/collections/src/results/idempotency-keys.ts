@@ -4,6 +4,7 @@ import { isRetryableOrUnknown } from '../support/waiting.js';
 import { type Claim, type Flight, SingleFlight, type StoreOptions } from './single-flight.js';
 import { addScope } from './store-scopes.js';
 
+/** Options of {@link IdempotencyKeys}. */
 export interface IdempotencyOptions extends StoreOptions {
   /** How long a result is kept, in milliseconds; 24 hours by default. */
   readonly ttlMs?: number;
@@ -13,11 +14,12 @@ export interface IdempotencyOptions extends StoreOptions {
   readonly timeoutMs?: number;
 }
 
+/** Options of {@link IdempotencyKeys.run}. */
 interface RunOptions extends Pick<IdempotencyOptions, 'timeoutMs'> {
   /** Describes the request, to detect a key that is used for another one. */
   readonly fingerprint?: string;
   /**
-   * Names the caller. The keys of a scope may fill half of the room that the others leave. Counts as a part
+   * Names the caller. The keys of a scope may fill half of the space that other scopes leave free. Counts as a part
    * of the fingerprint, not of the key.
    */
   readonly scope?: string;
@@ -33,8 +35,8 @@ const CONFLICTS = {
 const UNSTORABLE = 'decoraft.unstorable';
 
 /**
- * The work did not start. `pending`, code `Unavailable`: an earlier call with this key is in flight.
- * `mismatch`, code `InvalidArgument`: the key was used with another fingerprint. `quota`, code
+ * Thrown by `IdempotencyKeys` if the work did not start. `pending`, code `Unavailable`: an earlier call with this
+ * key is in flight. `mismatch`, code `InvalidArgument`: the key was used with another fingerprint. `quota`, code
  * `Overloaded`: the scope holds as much as is still free.
  */
 export class IdempotencyConflict extends DecoraftError {

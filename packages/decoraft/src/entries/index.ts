@@ -1,5 +1,5 @@
 /**
- * # Decoraft
+ * # Decoraft for machines and services
  *
  * Everything to define state machines and services. `decoraft/server` runs them, `decoraft/client` calls
  * them.

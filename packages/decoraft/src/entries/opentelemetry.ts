@@ -1,8 +1,8 @@
 /**
- * Traces with OpenTelemetry
+ * Traces with OpenTelemetry, in Node.js and browsers
  *
  * Two interceptors that create spans and carry their context in the metadata of calls. Only this module needs
- * the optional peer dependency `@opentelemetry/api`. It also runs in browsers.
+ * the optional peer dependency `@opentelemetry/api`.
  *
  * @module
  */

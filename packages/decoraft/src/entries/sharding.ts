@@ -1,5 +1,5 @@
 /**
- * Decoraft sharding: hash rings for processes that divide work
+ * Decoraft sharding: hash rings for processes that divide work, in Node.js and browsers
  *
  * @module
  */

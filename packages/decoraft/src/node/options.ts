@@ -13,9 +13,14 @@ export interface NodeOptions extends Omit<
   NodeDescription,
   'id' | 'peers' | 'settings' | 'limits' | 'groupLimits' | 'onFatal'
 > {
-  /** Name of this node in its cluster. Default: `DECORAFT_ID`, or the host name. */
+  /** Name of this node in its cluster, without `#`. Default: `DECORAFT_ID`, or the host name. */
   readonly id?: string;
-  /** See {@link NodeDescription.peers}. Default: `DECORAFT_PEERS`, or a single node at `127.0.0.1:2100`. */
+  /**
+   * The nodes of the cluster, including this one: a list such as `{ a: 'db-0:2100', … }`, or a text as in
+   * `DECORAFT_PEERS`. With an empty disk, the node joins their cluster, or creates it with them. Afterwards, the
+   * members stored on disk apply, and the peers only provide addresses. Default: `DECORAFT_PEERS`, or a single node
+   * at `127.0.0.1:2100`.
+   */
   readonly peers?: Peers;
   /**
    * Whether SIGTERM and SIGINT close the node; true by default. Before that, they stop the queue and cron
@@ -49,10 +54,14 @@ export interface NodeOptions extends Omit<
    * `node.raft.configure` changes them.
    */
   readonly groupLimits?: GroupLimitOptions;
+  /**
+   * An object with `log(level, message, fields)`. By default, warnings and errors go to standard error. Errors are
+   * in the field `err`, as pino expects: `{ log: (level, message, fields) => pinoLogger[level](fields, message) }`.
+   */
   readonly logger?: Logger;
   /**
-   * Called when the node has stopped because its disk failed. By default, the process exits with the error:
-   * without its disk, a node has nothing left to do.
+   * Called with the error if the node cannot continue, for instance because its disk has failed. By default, the
+   * process exits with that error.
    */
   readonly onFatal?: (error: unknown) => void;
 }
@@ -77,8 +86,8 @@ export interface NodeDescription extends SecurityOptions {
    */
   readonly machines: InstancesOrFactories<StateMachine>;
   /**
-   * Keeps a membership in the group, which processes can join and observe. Must be the same on all nodes. See
-   * `Membership`.
+   * Keeps a membership in the group, which processes can join and observe. Must be the same on all nodes. False by
+   * default.
    */
   readonly membership?: boolean;
   /**
@@ -115,31 +124,34 @@ export interface NodeDescription extends SecurityOptions {
    */
   readonly http?: boolean;
   /**
-   * Restricts `/metrics` and the reasons of failed probes to requests with
-   * `Authorization: Bearer <monitorToken>`. Any random text other than the secret. Default:
-   * `DECORAFT_MONITOR_TOKEN`; without one, they are public, unless the `Host` of a plain HTTP request is a
-   * public name other than a member's. A node with authentication then hides the reasons, and the names of
-   * groups, queues and other data.
+   * Restricts `/metrics` and the reasons of failed probes to requests with `Authorization: Bearer <monitorToken>`.
+   * Any random text other than the secret. Default: `DECORAFT_MONITOR_TOKEN`. Without a token, they are public, but
+   * a node with authentication hides the reasons, and the names of groups, queues and other data. Against DNS
+   * rebinding, it then also refuses a plain HTTP request for `/metrics` whose `Host` is a public name other than a
+   * member's.
    */
   readonly monitorToken?: string | undefined;
-  /** Address to listen on, if it differs from the node's address in `peers`. */
+  /**
+   * Address to listen on. Default: `DECORAFT_LISTEN`, or the node's own address, with `[::]` in place of a host
+   * name.
+   */
   readonly listen?: string;
   /**
-   * Address at which other nodes and clients reach this node; by default, from `peers`. May change between
-   * restarts.
+   * Address at which other nodes and clients reach this node. May change between restarts. Default:
+   * `DECORAFT_ADVERTISE`, else the address in `peers`, else `listen`, else the only IP address of the host.
    */
   readonly advertise?: string;
   /**
-   * Accepts unencrypted connections from other machines. With a `secret`, clients still need a token.
-   * Without one, also lets the node start in production. Default: `DECORAFT_INSECURE`.
+   * Accepts unencrypted connections from other hosts. With a `secret`, clients still need a token. Without one, also
+   * lets the node start in production. Default: `DECORAFT_INSECURE`, or false.
    */
   readonly insecure?: boolean;
   /**
-   * Origins of web pages that may connect, such as `https://app.example.com`; none by default. See
-   * `RpcServerOptions.origins`.
+   * Origins of web pages that may connect, exactly as browsers send them: `https://app.example.com`, without a path
+   * or the default port. None by default, not even the node's own host.
    */
   readonly origins?: readonly string[];
-  /** Interceptors for all services, including the machines. See `ServerInterceptor`. */
+  /** Functions around every call that the node receives, for services and machines. The first is the outermost. */
   readonly interceptors?: readonly ServerInterceptor[];
   /** Timing and limits; must be the same on all nodes. */
   readonly settings?: Partial<HostSettings>;
@@ -147,7 +159,10 @@ export interface NodeDescription extends SecurityOptions {
   readonly limits?: Partial<RpcLimits>;
   /** Initial limits of what the group keeps for its clients: see `RaftServiceOptions.groupLimits`. */
   readonly groupLimits?: Partial<GroupLimits>;
-  /** See `RaftServiceOptions.priority`. */
+  /**
+   * Election priority from 0, the default, to 255. Among nodes with equal logs, the one with the highest priority is
+   * elected. It never replaces a working leader.
+   */
   readonly priority?: number;
   /**
    * Size of a log file in bytes, for all groups without their own value: at least 4,096, 16 MiB by default. A

@@ -95,6 +95,7 @@ export type Workload = (context: WorkloadContext) => Promise<void>;
 
 export type AccessOptions = Pick<SecurityOptions, 'authorize' | 'defaultRoles' | 'quotas' | 'roles'>;
 
+/** Options of `simulate`. */
 export interface SimulationOptions {
   readonly machines: Machines;
   readonly workload: Workload;

@@ -61,8 +61,8 @@ export interface FailureDetails {
 }
 
 /**
- * A check failed. The message contains the violation, the seed, the latest events and a command that
- * reproduces the run. `cause` is the error of the check or node.
+ * The error of `simulate` if a check has failed. The message contains the violation, the seed, the latest events and
+ * a command that reproduces the run. `cause` is the error of the check or node.
  */
 export class SimulationFailed extends Violation {
   override name = 'SimulationFailed';
@@ -167,6 +167,7 @@ function formatCommand(
   return `simulate({ ...options, ${message.join(', ')} })`;
 }
 
+/** Options of {@link shrink}. */
 export interface ShrinkOptions {
   /** Maximum number of runs; 100 by default. */
   readonly maxRuns?: number;

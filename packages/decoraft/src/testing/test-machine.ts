@@ -45,6 +45,7 @@ import {
 
 type Machines = InstancesOrFactories<StateMachine>;
 
+/** Options of {@link testMachine}. */
 export interface TestMachineOptions<Receivers extends Machines = Machines> {
   /** Log time at the start, in milliseconds since 1970, above 0. 2030-01-01T00:00:00Z by default. */
   readonly timeMs?: number;

@@ -326,7 +326,7 @@ it('every built-in method has the documented permissions for every role', async 
   }
   const { client } = await cluster.connect({ token: await cluster.createToken('eve', 'editor') });
   expect(await getCode(new ConfigurationClient(client, CONFIGURATION_NAME, PATIENT).sessions())).toBe(DENIED);
-  const documented = PAGES.get('docs/access/rules.md')
+  const documented = PAGES.get('docs/reference/permissions.md')
     ?.replaceAll(/ +/g, ' ')
     .match(/^\| `.* yes \|$/gm);
   expect(documented).toEqual(

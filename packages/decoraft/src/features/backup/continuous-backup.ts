@@ -271,10 +271,10 @@ export class GroupBackup implements FeaturePart, LogCopy {
   async measure(out: Metrics): Promise<void> {
     if (!this.#group.node) return;
     const { ageMs } = await this.readState();
-    out.gauge('decoraft_backup_age_seconds', 'Since the continuous backup was last complete.', ageMs / 1_000);
+    out.gauge('decoraft_backup_age_seconds', 'Age of the continuous backup.', ageMs / 1_000);
     out.gauge(
       'decoraft_backup_overdue_seconds',
-      'Delay of the deletion of old backups.',
+      'Delay of the deletion of old backups, on the leader.',
       this.overdueMs / 1_000,
     );
     out.gauge('decoraft_backup_other_histories', 'Backups by other clusters.', this.otherHistories.length);

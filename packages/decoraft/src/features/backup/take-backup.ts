@@ -41,7 +41,7 @@ import { downloadFiles } from '../files/index.js';
 import { BACKUP_ENTRIES_METHOD, BACKUP_METHOD, type BackupHeader, PLACED_GROUPS_METHOD } from './backup.js';
 import { countBytes } from './count-bytes.js';
 
-/** A cluster with authentication requires credentials with the role `decoraft:admin`. */
+/** Options of {@link takeBackup}. A cluster with authentication requires credentials with the role `decoraft:admin`. */
 export interface TakeBackupOptions extends ClientCredentials {
   /** Addresses of members, `host:port`. The first that can serve a group is used. */
   readonly from: readonly string[];

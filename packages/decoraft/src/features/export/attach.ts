@@ -46,9 +46,9 @@ function measure(out: Metrics, { node, replica }: GroupStatus): void {
     const ageSeconds = Math.max(0, nowMs - oldestTimeMs) / 1_000;
     own.gauge('decoraft_named_subscription_lag_events', 'Unacknowledged events.', lag.pendingEvents);
     own.gauge('decoraft_named_subscription_lag_bytes', 'Size of unacknowledged events.', lag.pendingBytes);
-    own.gauge('decoraft_named_subscription_lag_seconds', 'Age of the oldest of them.', ageSeconds);
-    own.gauge('decoraft_named_subscription_used_ratio', 'Used part of the nearer limit.', lag.usedFraction);
-    own.gauge('decoraft_named_subscription_consumers', 'Active and waiting consumers.', lag.consumers);
-    own.gauge('decoraft_named_subscription_overflowed', 'Whether it has lost events.', lag.hasOverflowed);
+    own.gauge('decoraft_named_subscription_lag_seconds', 'Age of the oldest pending event.', ageSeconds);
+    own.gauge('decoraft_named_subscription_used_ratio', 'Fill level; 1 is full.', lag.usedFraction);
+    own.gauge('decoraft_named_subscription_consumers', 'Active and standby consumers.', lag.consumers);
+    own.gauge('decoraft_named_subscription_overflowed', 'Whether events were lost.', lag.hasOverflowed);
   }
 }

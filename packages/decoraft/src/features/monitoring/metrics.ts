@@ -1,3 +1,4 @@
+/** `docs/reference/metrics.md` prints the help of each metric, followed by the docstring before its statement. */
 import { getHeapStatistics } from 'node:v8';
 import { withTimeout } from '../../toolkit/base/index.js';
 import {
@@ -28,10 +29,12 @@ export function writeProcessMetrics(out: MetricsWriter): void {
   out.gauge('process_resident_memory_bytes', 'Resident memory.', readResidentBytes());
   const maxDescriptors = getDescriptorLimit();
   if (maxDescriptors !== Infinity) {
+    /** Only on Linux. */
     out.gauge('process_open_fds', 'Open file descriptors.', countOpenDescriptors());
+    /** Only on Linux. */
     out.gauge('process_max_fds', 'Limit of open file descriptors.', maxDescriptors);
   }
-  out.counter('decoraft_descriptor_shortages_total', 'Opens that found no descriptor.', getShortageCount());
+  out.counter('decoraft_descriptor_shortages_total', 'Opens without a free descriptor.', getShortageCount());
   out.gauge('process_start_time_seconds', 'Start of the process.', performance.timeOrigin / 1_000);
   out.gauge('nodejs_heap_size_used_bytes', 'JavaScript heap in use.', heap.used_heap_size);
   out.gauge('nodejs_heap_size_limit_bytes', 'Heap size that ends the process.', heap.heap_size_limit);
@@ -60,7 +63,8 @@ export function writeProblems(out: MetricsWriter, { failureTolerance, problems }
   for (const { count, labels } of series.values())
     out
       .with(labels)
-      .gauge('decoraft_problems', 'Problems of the cluster, as `decoraft status` lists them.', count);
+      .gauge('decoraft_problems', 'Problems as in `decoraft status`; no series while healthy.', count);
+  /** The least of all groups, counting only voters that are up to date. */
   out.gauge('decoraft_failure_tolerance', 'Further nodes that may fail.', failureTolerance);
 }
 
@@ -72,14 +76,19 @@ function maskService(out: MetricsWriter, service: string): string {
 export function writeServerMetrics(out: MetricsWriter, server: RpcServer): void {
   const cache = findCache(server);
   if (cache) {
-    out.gauge('decoraft_cache_bytes', 'Estimated memory of the awake entities and cached rows.', cache.bytes);
+    out.gauge('decoraft_cache_bytes', 'Estimated memory of the cached entities and rows.', cache.bytes);
     out.gauge('decoraft_cache_max_bytes', 'Size above which the cache evicts.', cache.maxBytes);
     out.counter('decoraft_cache_evictions_total', 'Entities and pages of rows evicted.', cache.evictionCount);
   }
   const { certificates, connections, displacedConnections, durations, errors } = server.statistics();
   out.gauge('decoraft_connections', 'Open connections from clients and nodes.', connections);
-  out.counter('decoraft_connections_displaced_total', 'Closed to make room.', displacedConnections);
+  out.counter(
+    'decoraft_connections_displaced_total',
+    'Idle or unauthenticated connections closed to make room.',
+    displacedConnections,
+  );
   const { totalMs, waitingCount } = server.scheduler;
+  /** The most is 1 per second. */
   out.counter(
     'decoraft_work_seconds_total',
     'Time spent on calls, except to apply entries.',
@@ -99,7 +108,11 @@ export function writeServerMetrics(out: MetricsWriter, server: RpcServer): void 
   for (const { remainingMs, source } of certificates) {
     out
       .with({ source })
-      .gauge('decoraft_certificate_remaining_seconds', 'Time until expiry.', remainingMs / 1_000);
+      .gauge(
+        'decoraft_certificate_remaining_seconds',
+        'Time until the certificate of a `secret` or `file` expires.',
+        remainingMs / 1_000,
+      );
   }
   for (const [code, count] of errors) {
     out.with({ code }).counter('decoraft_request_errors_total', 'Refused and failed requests.', count);
@@ -114,6 +127,10 @@ function writeVisitorMetrics(out: MetricsWriter, { scheduler, visitors }: RpcSer
     refusalCounts.room += room.refusalCount;
     evictionCount += room.evictionCount;
   }
+  /**
+   * A value of 1 despite many visitors means that a proxy is not trusted. The metrics of visitors (anonymous users)
+   * need the option `visitors`.
+   */
   out.gauge(
     'decoraft_visitor_addresses',
     'Addresses of connected visitors.',
@@ -122,11 +139,22 @@ function writeVisitorMetrics(out: MetricsWriter, { scheduler, visitors }: RpcSer
   for (const [quota, { limit, total }] of rooms)
     out
       .with({ quota })
-      .gauge('decoraft_visitor_used_ratio', 'Used part of the room of visitors.', total / limit);
+      .gauge(
+        'decoraft_visitor_used_ratio',
+        'Used fraction of the limit for all visitors; 1 is full.',
+        total / limit,
+      );
   for (const [limit, count] of Object.entries(refusalCounts))
-    out.with({ limit }).counter('decoraft_visitor_refusals_total', 'Refusals of visitors at a limit.', count);
+    out
+      .with({ limit })
+      .counter(
+        'decoraft_visitor_refusals_total',
+        'Refusals at the limit of one `address`, or of all visitors: `room`.',
+        count,
+      );
   out.counter('decoraft_visitor_evictions_total', 'Addresses disconnected to make room.', evictionCount);
   const { totalMs } = scheduler.visitorTime;
+  /** The most is 0.5 per second. */
   out.counter('decoraft_visitor_work_seconds_total', 'Time counted for visitors.', totalMs / 1_000);
 }
 
@@ -155,36 +183,49 @@ function writeConsensus(out: MetricsWriter, { meters, node, replica }: GroupStat
   out.gauge('decoraft_is_leader', 'Whether this node leads.', node?.isLeader ?? false);
   out.gauge(
     'decoraft_sick',
-    'Whether a full or slow disk keeps it from leading.',
+    'Whether this node avoids leadership because its disk is full or slow.',
     node?.health.isSick ?? false,
   );
-  out.gauge('decoraft_lagging', 'Whether it passes reads to the leader.', node?.health.isLagging ?? false);
+  out.gauge(
+    'decoraft_lagging',
+    'Whether this node lags, and passes reads to the leader.',
+    node?.health.isLagging ?? false,
+  );
   out.counter('decoraft_leader_changes_total', 'New leaders after the first.', meters.leaderChanges);
-  out.gauge('decoraft_term', 'Current term.', node?.state.term);
+  out.gauge('decoraft_term', 'Current Raft term, which each election raises.', node?.state.term);
   out.gauge('decoraft_commit_index', 'Last entry known to be committed.', node?.status().commit);
   out.gauge('decoraft_applied_index', 'Last applied entry.', replica.appliedIndex);
   out.gauge(
     'decoraft_commands_waiting',
-    'Commands of batches that wait before the log.',
+    'Commands of batches that wait to enter the log.',
     meters.waitingCommands,
   );
-  out.counter('decoraft_commands_refused_total', 'Commands refused after that wait.', meters.refusedCommands);
-  out.gauge('decoraft_proposals_pending', 'Proposed entries not yet applied.', meters.pendingProposals);
+  out.counter('decoraft_commands_refused_total', 'Commands refused while waiting.', meters.refusedCommands);
+  out.gauge('decoraft_proposals_pending', 'Entries in flight, on the leader.', meters.pendingProposals);
   out.counter('decoraft_proposals_failed_total', 'Refused or abandoned entries.', meters.failedProposals);
-  out.histogram('decoraft_commit_duration_seconds', 'From proposing to applying.', meters.commitDuration);
+  out.histogram(
+    'decoraft_commit_duration_seconds',
+    'From proposing an entry to applying it, on the leader.',
+    meters.commitDuration,
+  );
   out.gauge('decoraft_diverged', 'Whether replicas have differed since the start.', meters.hasDiverged);
   const dispute = node?.verification.dispute;
   const divergence = dispute ? { ...dispute, isResolved: false } : node?.verification.divergence;
   if (divergence)
     out
       .with({ cause: out.mask(divergence.description) })
-      .gauge('decoraft_divergence', 'Whether its latest divergence still lasts.', !divergence.isResolved);
+      .gauge(
+        'decoraft_divergence',
+        'Whether this replica has diverged, or sees a dispute.',
+        !divergence.isResolved,
+      );
 }
 
 function writeClocks(out: MetricsWriter, { node }: GroupStatus): void {
   const offsets = node?.logClock.compare();
   if (!offsets) return;
   const { logMs, wallMs } = offsets;
+  /** Only on the leader, like `decoraft_clock_offset_seconds`. */
   out.gauge('decoraft_log_time_offset_seconds', 'Log time minus the clocks of the majority.', logMs / 1_000);
   for (const [id, offsetMs] of wallMs)
     out
@@ -198,7 +239,7 @@ function writeClocks(out: MetricsWriter, { node }: GroupStatus): void {
 
 function writeHistory(out: MetricsWriter, { expiry, log }: GroupStatus): void {
   if (!log?.history) return;
-  out.gauge('decoraft_history_age_seconds', 'Age of the oldest deleted data on disk.', expiry.ageMs / 1_000);
+  out.gauge('decoraft_history_age_seconds', 'Maximum age of deleted data on disk.', expiry.ageMs / 1_000);
   out.gauge('decoraft_history_max_age_seconds', 'The setting maxHistoryMs.', expiry.maxAgeMs / 1_000);
 }
 
@@ -207,6 +248,7 @@ function writeSpace(out: MetricsWriter, { spaceUsages, volume }: GroupStatus): v
   out.gauge('decoraft_disk_needed_bytes', 'Free space below which commands cannot add data.', neededBytes);
   for (const { isFull, quotaBytes, resource, usedBytes } of spaceUsages) {
     const own = out.with({ resource });
+    /** `resource` is `heap` or `snapshot`. */
     own.gauge('decoraft_space_used_bytes', 'Last measured size of the heap or snapshot.', usedBytes);
     own.gauge('decoraft_space_quota_bytes', 'Size above which commands cannot add data.', quotaBytes);
     own.gauge('decoraft_space_full', 'Whether this node has exceeded the quota.', isFull);
@@ -265,11 +307,12 @@ async function writeMembers(out: MetricsWriter, { ports }: GroupStatus, node: Ra
     const lag = Math.max(0, commit - match);
     out
       .with({ peer: getNodeName(id) })
-      .gauge('decoraft_peer_lag_entries', 'Committed entries that a node lacks.', lag);
+      .gauge('decoraft_peer_lag_entries', 'Committed entries that a peer lacks, on the leader.', lag);
   }
 }
 
 async function writeDisk(out: MetricsWriter, { log, meters, node, ports }: GroupStatus): Promise<void> {
+  /** It is 0 while the snapshot waits for its turn. */
   out.gauge('decoraft_snapshot_in_progress', 'Whether this node takes a snapshot.', node?.snapshots.isTaking);
   const backupSeconds = meters.lastBackupMs && meters.lastBackupMs / 1_000;
   out.gauge('decoraft_backup_timestamp_seconds', 'End of the last backup sent.', backupSeconds);
@@ -289,9 +332,17 @@ function writeMethods(out: MetricsWriter, { meters, replica }: GroupStatus): voi
   const watched = new Map(replica.live.listMethods().map(({ where, ...counts }) => [where, counts]));
   for (const { count, duration, failures, kind, machine, method } of meters.listMethods()) {
     const own = out.with({ machine, method, kind });
+    /**
+     * `kind` is `cmd` for a command, timer or message, `qry` for one call of a query or index, `live` for a run that
+     * serves its viewers, or `rule` for an access rule. For a rule, `method` is `access` or the name of an index. A
+     * series appears with the first run.
+     */
     own.counter('decoraft_method_runs_total', 'Runs of a method or access rule.', count);
+    /** The refusal of an access rule is not an error. */
     own.counter('decoraft_method_errors_total', 'Runs that threw.', failures);
+    /** A run includes its calls with `ref` and their access rules, which are not counted separately. */
     own.histogram('decoraft_method_duration_seconds', 'Duration of a run.', duration);
+    /** It covers the time since the start of the node. */
     own.gauge('decoraft_method_max_duration_seconds', 'Longest timed run.', duration.maxMs / 1_000);
     if (kind !== 'live') continue;
     const { results = 0, viewers = 0 } = watched.get(`${machine}.${method}`) ?? {};
@@ -317,7 +368,7 @@ function writeMachines(out: MetricsWriter, { node, pendingUpgrades, replica }: G
     own.gauge('decoraft_machine_version', 'Version of the state, which each migration raises.', version);
   }
   for (const [machine, release] of new Map(pendingUpgrades.map((next) => [next.machine, next.release]))) {
-    out.with({ machine }).gauge('decoraft_machine_release_waiting', 'Release that is to follow.', release);
+    out.with({ machine }).gauge('decoraft_machine_release_waiting', 'Next release, on the leader.', release);
   }
   for (const store of replica.entities.stores.values()) {
     const { machine, status } = store;
@@ -327,7 +378,7 @@ function writeMachines(out: MetricsWriter, { node, pendingUpgrades, replica }: G
     own.gauge('decoraft_entities_outdated', 'Entities that still have an older version.', status.outdated);
     own.gauge(
       'decoraft_entities_failed',
-      'Entities that cannot wake, up to 1000.',
+      'Entities that cannot be loaded or migrated, up to 1000.',
       store.listFailed(1_000).length,
     );
   }
@@ -373,10 +424,12 @@ function writeMachines(out: MetricsWriter, { node, pendingUpgrades, replica }: G
   out.gauge('decoraft_timers', 'Scheduled timers.', timers.count + replica.entities.timerCount);
   const { failed, pending, waiting } = replica.messages.status;
   out.gauge('decoraft_messages_pending', 'Messages and due timers that have not run.', pending);
-  out.gauge('decoraft_messages_waiting', 'Pending ones that a transient condition holds up.', waiting);
+  out.gauge('decoraft_messages_waiting', 'Pending messages that a transient condition delays.', waiting);
   out.gauge('decoraft_dead_letters', 'Messages and timers whose command has thrown.', failed);
   for (const [command, count] of replica.messages.state.dropped)
-    out.with({ command }).counter('decoraft_messages_dropped_total', 'Messages without a receiver.', count);
+    out
+      .with({ command })
+      .counter('decoraft_messages_dropped_total', 'Messages dropped by `dropIfMissing`.', count);
   out.gauge('decoraft_timer_delay_seconds', 'Time for which the next timer is overdue.', overdueMs / 1_000);
 }
 
@@ -386,10 +439,17 @@ async function writeDashboards(out: MetricsWriter, group: GroupStatus): Promise<
   );
   for (const [name, { isComplete, omittedCount, problemCounts, samples }] of surveys) {
     const machine = out.with({ machine: name });
+    /** It is 0 after an error. */
     machine.gauge('decoraft_dashboard_up', 'Whether the dashboard has checked all subjects.', isComplete);
-    machine.gauge('decoraft_dashboard_omitted_subjects', 'Subjects without their own series.', omittedCount);
+    machine.gauge(
+      'decoraft_dashboard_omitted_subjects',
+      'Queues, schedules or other subjects without a series.',
+      omittedCount,
+    );
     for (const [tone, count] of Object.entries(problemCounts))
-      machine.with({ tone }).gauge('decoraft_dashboard_problems', 'Problems on the overview.', count);
+      machine
+        .with({ tone })
+        .gauge('decoraft_dashboard_problems', "Problems on the console's overview: `bad` or `warn`.", count);
     for (const { labels, metric, value } of samples) {
       const masked = Object.fromEntries(
         Object.entries(labels).map(([label, text]) => [label, out.mask(text)]),

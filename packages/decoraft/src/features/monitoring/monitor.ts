@@ -36,6 +36,7 @@ const hash = (text: string): Buffer => createHash('sha256').update(text).digest(
 
 const toLines = (lines: readonly string[]): string => `${lines.join('\n')}\n`;
 
+/** Options of {@link addMonitor}. */
 export interface MonitorOptions {
   readonly server: RpcServer;
   /** Returns the current Raft groups of the server. */
@@ -44,7 +45,7 @@ export interface MonitorOptions {
   readonly health?: Health | undefined;
   /** @internal Returns the placed groups of the cluster, also those on other nodes. */
   readonly listPlaced?: () => readonly CheckedGroup[];
-  /** See `NodeDescription.monitorToken`. Default: `DECORAFT_MONITOR_TOKEN`. */
+  /** Like `monitorToken` of `startNode`. Default: `DECORAFT_MONITOR_TOKEN`. */
   readonly token?: string | undefined;
 }
 
@@ -106,7 +107,7 @@ function mayRead(request: HttpRequest, { groups, token }: MonitorOptions): boole
   return isOwnHost(request, groups());
 }
 
-/** A web page can make its own public name resolve to this node (DNS rebinding), but cannot change `Host`. */
+/** Prevents DNS rebinding: a web page can point its own name at this node, but cannot change `Host`. */
 export function isOwnHost({ headers, isEncrypted }: HttpRequest, groups: Iterable<RaftService>): boolean {
   const host = removePort(String(headers['host'] ?? ''));
   if (isEncrypted || PRIVATE_HOST.test(host)) return true;
@@ -176,9 +177,9 @@ async function collectMetrics(
   const [health] = await Promise.all([check(), ...writing]);
   writeProblems(out, health);
   out.gauge('decoraft_groups', 'Groups on this node.', groups.length);
-  out.gauge('decoraft_groups_led', 'Groups that it leads.', groups.filter((raft) => raft.isLeader).length);
+  out.gauge('decoraft_groups_led', 'Groups led by this node.', groups.filter((raft) => raft.isLeader).length);
   const delay = groups[0] && groups[0].groupStatus.meters.eventLoopDelay;
-  out.histogram('decoraft_event_loop_delay_seconds', 'Lateness of a periodic timer.', delay);
+  out.histogram('decoraft_event_loop_delay_seconds', 'Lateness of a 250 ms timer.', delay);
   out.gauge('decoraft_live', 'Whether /livez succeeds.', checkLiveness(options).length === 0);
   writeServerMetrics(out, options.server);
   writeProcessMetrics(out);

@@ -26,7 +26,7 @@ export const pauses: Feature = {
           ? (call) => findWorkerRefusal(group, call)
           : undefined,
       measure(out) {
-        const help = 'Whether its timers, messages and runs are paused.';
+        const help = 'Whether the timers, messages and runs of a machine are paused.';
         const { names, pausable } = state;
         for (const machine of pausable)
           out.with({ machine }).gauge('decoraft_machine_paused', help, names.includes(machine));

@@ -4,7 +4,7 @@ import { CommandHold } from './command-hold.js';
 import { Repairs } from './feature.js';
 import { RepairService } from './generated/operations.js';
 
-/** Lets `decoraft history repair` replace the states of entities. Needs the feature `backup`. */
+/** Lets `decoraft history repair` replace the states of entities; needs the feature `backup`. */
 export const repair: Feature = {
   name: Repairs.feature,
   state: Repairs,

@@ -21,6 +21,7 @@ export interface GroupInstances extends GroupMachines {
 export interface NodeMachines {
   /** The machines of the main group: new instances, by name. */
   readonly machines?: GroupMachines['machines'] | undefined;
+  /** As in the options of the node. */
   readonly membership?: boolean | undefined;
   /** The other groups by name. Each function returns new machines. */
   readonly groups?: Readonly<Record<string, (name: string) => GroupMachines>> | undefined;

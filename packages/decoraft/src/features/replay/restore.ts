@@ -42,12 +42,16 @@ import { Replay } from './replay.js';
 import { openSource, type Selection, type SourceOptions } from './sources.js';
 import { openRepeater, type Repeater, type RestoredErasures, type ToolParts } from './tools.js';
 
-/** The machines are needed unless a snapshot has exactly the chosen state, and no placement table. */
+/**
+ * Options of `restoreBackup`. The machines are needed unless a snapshot has exactly the chosen state, and no
+ * placement table.
+ */
 export interface RestoreOptions extends Selection, SourceOptions, NodeMachines {
   /** The URL, store or path of a backup, or the path of a data directory. */
   readonly from: string | ObjectStore;
   /** Data directory for the first node of the new cluster. Missing, empty, or a new volume. */
   readonly directory: string;
+  /** ID of the first node of the new cluster. */
   readonly id: string;
   /** Future address of the node, `host:port`. */
   readonly address: string;

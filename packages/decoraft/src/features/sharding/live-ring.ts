@@ -136,6 +136,7 @@ function isSameRing({ members: these }: HashRing, { members: those }: HashRing):
 
 const invalid = (message: string): DecoraftError => new DecoraftError('InvalidArgument', `ring: ${message}`);
 
+/** Options of {@link ShardRing}. */
 export interface ShardRingOptions {
   /** Group of the membership whose members own keys. A group that does not exist yet has no members. */
   readonly group: string;

@@ -70,9 +70,7 @@ export interface RingMember {
 
 const SLOT_BITS = 18;
 
-/**
- * Number of slots into which all keys are hashed. All keys of a slot have the same owner. Never change it.
- */
+/** Number of slots into which all keys are hashed: 262,144. All keys of a slot have the same owner. Never change it. */
 export const SLOT_COUNT = 2 ** SLOT_BITS;
 
 /** Returns the slot of a key. @throws DecoraftError `InvalidArgument` if the key is not a string. */

@@ -66,7 +66,7 @@ class SplitPart implements FeaturePart {
     const count = this.#split.state.links.reduce((sum, { outgoing }) => sum + outgoing.length, 0);
     out.gauge(
       'decoraft_split_pending_parts',
-      'Parts of items that wait for another group of a split.',
+      'Pieces of messages, events and copies that wait for another part (shard).',
       count,
     );
   }

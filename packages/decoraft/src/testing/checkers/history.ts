@@ -132,7 +132,10 @@ export class Violation extends Error {
   }
 }
 
-/** An invariant was violated. The code is always `FactBroken`; `fact` names the invariant. */
+/**
+ * The `cause` of a `SimulationFailed` if a check has failed; your own checks may throw it too. The code is always
+ * `FactBroken`; `fact` names the invariant.
+ */
 export class InvariantViolated extends Violation {
   override name = 'FactBroken';
   readonly fact: string;

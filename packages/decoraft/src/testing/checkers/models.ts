@@ -57,8 +57,8 @@ export interface SequentialMachine<State, Input, Output> {
 }
 
 /**
- * Creates the model of a deterministic machine. An operation is possible if the machine returns the same
- * result.
+ * Creates a model for `linearizable` from a deterministic implementation. An operation is possible if the machine
+ * returns the same result.
  */
 export function sequentialModel<State, Input, Output>(
   machine: SequentialMachine<State, Input, Output>,
@@ -100,7 +100,10 @@ interface ListState {
   readonly longer: Map<string, ListState>;
 }
 
-/** A list that only grows. Reveals lost, repeated and reordered writes, each by its own item. */
+/**
+ * A model for `linearizable`: a list that only grows. Reveals lost, repeated and reordered writes, each by its own
+ * item.
+ */
 export function appendListModel(): Model<ListState, AppendListInput, AppendListOutput> {
   let states = 0;
   const empty: ListState = { id: states++, length: 0, last: '', before: undefined, longer: new Map() };
@@ -153,7 +156,10 @@ function holds(state: ListState, items: AppendListOutput): boolean {
 /** `by` must not be negative. */
 export type CounterInput = { readonly kind: 'read' } | { readonly kind: 'increment'; readonly by: number };
 
-/** A sum. Both operations return the value after them, so repeated increments are detected. */
+/**
+ * A model for `linearizable`: a counter. Both operations return the value after them, so repeated increments are
+ * detected.
+ */
 export function counterModel(initial = 0): Model<number, CounterInput, number> {
   return sequentialModel<number, CounterInput, number>({
     name: 'counter',
@@ -176,7 +182,10 @@ export type KeyValueInput =
 /** `get` returns the value, `set` and `delete` the previous one; `null` if there is none. */
 export type KeyValueOutput = string | null;
 
-/** A map from strings to strings. Its keys are independent, so each is checked separately. */
+/**
+ * A model for `linearizable`: a map from strings to strings. Its keys are independent, so each is checked
+ * separately.
+ */
 export function keyValueModel(): Model<string | null, KeyValueInput, KeyValueOutput> {
   return sequentialModel<string | null, KeyValueInput, KeyValueOutput>({
     name: 'key-value map',
@@ -208,7 +217,7 @@ export type RegisterInput =
 /** `read` returns the value, `write` returns `null`, and `compare-and-set` whether it succeeded. */
 export type RegisterOutput = number | boolean | null;
 
-/** A number with read, write and compare-and-set. */
+/** A model for `linearizable`: a number with read, write and compare-and-set. */
 export function registerModel(initial = 0): Model<number, RegisterInput, RegisterOutput> {
   return sequentialModel<number, RegisterInput, RegisterOutput>({
     name: 'register',

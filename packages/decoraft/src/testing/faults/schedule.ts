@@ -76,7 +76,7 @@ const FAULTS: Readonly<Record<FaultKind, FaultDefinition>> = {
   'silent-host': { begin: silentHost, weight: 1, durationMs: [2_000, 10_000] },
 };
 
-/** In a fixed order, because schedules are drawn from it. */
+/** The names in the option `faults`. Their order is fixed, because schedules are drawn from it. */
 export const FAULT_KINDS = Object.keys(FAULTS) as readonly FaultKind[];
 
 /** Factors for the default weight of a kind in one run. */

@@ -1,4 +1,15 @@
-/** Next step for the caller of a failed call. Every code belongs to exactly one. */
+/**
+ * Next step for the caller of a failed call. Every code belongs to exactly one.
+ *
+ * - `fix the call`: the same call fails again.
+ * - `ask another node`: the client does this by itself.
+ * - `try later`: no command was applied, and no method of a service was called. The client has already retried a
+ *   command or query until its deadline.
+ * - `may have happened`: check the effect before you repeat the call.
+ * - `sign in`: the credentials were refused, or lack a role.
+ * - `start over`: check what has ended, and begin again.
+ * - `call an operator`: see the log of the node.
+ */
 export type NextStep =
   | 'fix the call'
   | 'ask another node'
@@ -8,35 +19,72 @@ export type NextStep =
   | 'start over'
   | 'call an operator';
 
-/** All error codes that users can receive. Codes are never renamed. */
+/** The next step of each error code. Codes are never renamed. */
 export const NEXT_STEP = {
+  /** An argument or option is invalid or too large. For a type or schema, `issues` has the details. */
   InvalidArgument: 'fix the call',
+  /** The call names an entity, queue, schedule or other thing that does not exist. */
   NotFound: 'fix the call',
+  /** A key or ID is taken. For a unique index, `data.indexName` names the index. */
   AlreadyExists: 'fix the call',
+  /**
+   * The node has no such service, method or group. Or data has the format of another version of Decoraft, which the
+   * message names: keep that data, and use that version.
+   */
   Unimplemented: 'fix the call',
+  /** The client and the node have incompatible types for a method, or a node lacks a feature that its group uses. */
   SchemaMismatch: 'fix the call',
+  /** Your method has thrown an error, whose `message`, `code` and `data` are in `data`. A command is rolled back. */
   CommandRejected: 'fix the call',
+  /** The result is larger than the client accepts. A command was applied. */
   ResultTooLarge: 'fix the call',
+  /** Your method has run out of time, memory or stack, and has changed nothing. */
   ResourceExhausted: 'fix the call',
+  /** The client or observer was closed, or has disconnected. */
   Cancelled: 'fix the call',
+  /** Only the leader can serve the request. */
   NotLeader: 'ask another node',
+  /** This node may lack log entries that the request needs. */
   Behind: 'ask another node',
+  /** This node is not a member of the group, or was removed from it. */
   NotMember: 'ask another node',
+  /** A split has moved the entity to another part (shard). */
   Moved: 'ask another node',
+  /** A limit or quota is reached. */
   Overloaded: 'try later',
+  /**
+   * No node could serve the call in time. Decoraft's own services are safe to repeat, so they also report a lost
+   * connection with this code.
+   */
   Unavailable: 'try later',
+  /** The group has no leader, as during an election. */
   NoLeader: 'try later',
+  /** A time limit has passed, such as `waitMs` of a lock. If work had already started, `mayHaveHappened` is true. */
   DeadlineExceeded: 'try later',
+  /**
+   * The deadline passed after a command was sent, so it may or may not be applied. Or a part of a split group has
+   * not confirmed its range of entities. Or the method of a service may have run.
+   */
   Indeterminate: 'may have happened',
+  /** The secret, token or certificate is missing, invalid, expired or revoked. */
   Unauthenticated: 'sign in',
+  /** A role, an access rule or `authorize` has refused the caller. */
   PermissionDenied: 'sign in',
+  /** The client's session has ended, with its locks and subscriptions. */
   SessionExpired: 'start over',
+  /** A subscription has ended, because its unread events exceeded `pendingEvents` or `pendingEventBytes`. */
   SubscriptionOverflow: 'start over',
+  /** A log, snapshot or backup is damaged. */
   Corrupted: 'call an operator',
+  /** The disk of a node has failed. */
   DiskFailed: 'call an operator',
+  /** A write has found no free space on the disk. */
   DiskFull: 'call an operator',
+  /** A node is full, so its group refuses commands that add data. */
   NoSpace: 'call an operator',
+  /** A request, read token or data directory belongs to another cluster or group. */
   ClusterMismatch: 'call an operator',
+  /** An unexpected error, such as a bug. */
   Internal: 'call an operator',
 } as const satisfies Record<string, NextStep>;
 
@@ -72,6 +120,7 @@ export function isPlatformError(thrown: unknown): boolean {
   return isEngineError(thrown) || isFromNode || constructor?.name === 'DOMException';
 }
 
+/** Options of `new DecoraftError`. */
 export interface DecoraftErrorOptions {
   /** The underlying error. Never sent over the network. */
   readonly cause?: unknown;
@@ -116,6 +165,7 @@ export class DecoraftError extends Error {
     this.mayHaveHappened = options.mayHaveHappened ?? code === 'Indeterminate';
   }
 
+  /** The next step for the caller, which follows from the code. */
   get nextStep(): NextStep {
     return NEXT_STEP[this.code];
   }
@@ -140,7 +190,10 @@ export class DecoraftError extends Error {
     return code === 'PermissionDenied' ? 'you are not allowed to do this' : PLAIN_MESSAGES[this.nextStep];
   }
 
-  /** The delay before a retry that an overloaded node has requested, in milliseconds. */
+  /**
+   * The delay before a retry that an overloaded node has requested, in milliseconds. The client waits by itself
+   * before it retries a command or query. With `ResourceExhausted`, the time until the refusal ends.
+   */
   get retryAfterMs(): number | undefined {
     const delayMs = getDetail(this, 'retryAfterMs');
     return typeof delayMs === 'number' && delayMs >= 0 && delayMs < Infinity ? delayMs : undefined;

@@ -23,17 +23,17 @@ export interface Principal {
  * `storedBytes` and `timers` grow with the free room of the group. A value that you set stays fixed.
  */
 export interface StoredQuotas {
-  /** Entities that the user has created. */
+  /** Entities that the user has created in one group. */
   readonly entities: number;
   /**
-   * The estimated size, in bytes, that the user has added to entities, runs and tables. If you set it, the user may add
-   * as much again to the fields of single machines, and keep half as much in idempotency keys. Otherwise those two
-   * follow the heap.
+   * The estimated size, in bytes, that the user has added to entities, runs and tables in one group. By default, a
+   * 16th of the free space. If you set it, the user may add as much again to the fields of machines without
+   * entities, and keep half as much in idempotency keys. Otherwise those two limits follow the free heap.
    */
   readonly storedBytes: number;
-  /** Pending and failed timers; one more for each KiB of arguments. */
+  /** Pending and failed timers in one group; one more for each KiB of arguments. */
   readonly timers: number;
-  /** Pending messages and their dead letters; one more for each KiB of arguments. */
+  /** Pending messages and their dead letters in one group; one more for each KiB of arguments. */
   readonly messages: number;
 }
 

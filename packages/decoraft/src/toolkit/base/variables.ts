@@ -6,24 +6,46 @@ export type Variables = Readonly<Record<string, string | undefined>>;
 
 /** All variables of nodes and of the command line. */
 export const OWN_VARIABLES = [
+  /** For the command line: the default of `--addresses`. */
   'DECORAFT_ADDRESSES',
+  /** The option `advertise`. */
   'DECORAFT_ADVERTISE',
+  /** The option `backup.to`, such as `s3://bucket/prefix`. It turns the continuous backup on. */
   'DECORAFT_BACKUP',
+  /** The option `backup.key`, and the key for the commands that read or write backups. */
   'DECORAFT_BACKUP_KEY',
+  /** The option `console`: `true`, `false` or `open`. */
   'DECORAFT_CONSOLE',
+  /** The option `dataDir`. */
   'DECORAFT_DATA',
+  /** `decoraft dev` and the Vite plugin set it to `true` for the program that they run. */
   'DECORAFT_DEV_SERVER',
+  /** The option `id`. */
   'DECORAFT_ID',
+  /** The option `insecure`: `true` allows plain text, and production without a secret. */
   'DECORAFT_INSECURE',
+  /** The option `listen`. */
   'DECORAFT_LISTEN',
+  /** The option `monitorToken`. */
   'DECORAFT_MONITOR_TOKEN',
+  /** The option `peers`: `a=db-0:2100,b=db-1:2100,c=db-2:2100`, or a DNS name of all nodes: `db:2100?expect=3`. */
   'DECORAFT_PEERS',
+  /**
+   * The option `secret`, also for the command line. Without authentication or `insecure`, a node only serves
+   * loopback, and refuses to start in production.
+   */
   'DECORAFT_SECRET',
+  /** For the command line: the path of `tls.ca`. */
   'DECORAFT_TLS_CA',
+  /** For the command line: the path of `tls.cert`. */
   'DECORAFT_TLS_CERT',
+  /** For the command line: the path of `tls.key`. */
   'DECORAFT_TLS_KEY',
+  /** For the command line: a token, in place of the secret. */
   'DECORAFT_TOKEN',
+  /** Confirms for one start that you have removed safeguards on purpose, such as `backup,tls`. */
   'DECORAFT_WITHOUT',
+  /** The option `placement.zone`. */
   'DECORAFT_ZONE',
 ] as const;
 

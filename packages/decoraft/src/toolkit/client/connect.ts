@@ -35,9 +35,9 @@ import { checkMetadata, isSignal, type Metadata } from './connection/options.js'
 /** Options of {@link connect}; all have defaults. */
 export interface ConnectOptions extends ClientCredentials {
   /**
-   * If true, the client continues as a visitor while the `token` function returns `undefined`, and can call public
-   * queries. A login or logout is then the reset `userChanged`. The nodes need the option `visitors`. Not together
-   * with `secret` or `tls`. False by default.
+   * If true, the client continues as a visitor (anonymous user) while the `token` function returns `undefined`, and
+   * can call public queries. A login or logout is then the reset `userChanged`. The nodes need the option
+   * `visitors`. Not together with `secret` or `tls`. False by default.
    */
   readonly allowVisitor?: boolean;
   /** How long to try to reach a first node, in milliseconds; 10,000 by default. */
@@ -48,10 +48,10 @@ export interface ConnectOptions extends ClientCredentials {
    */
   readonly group?: string;
   /**
-   * How long the cluster keeps this client's session without a heartbeat, in milliseconds: 5,000 to
-   * 86,400,000; 30,000 by default. When the session expires, its locks are released, and pending commands and
-   * loops over events fail with `SessionExpired`. The client opens a new session, and registers its callbacks and
-   * ephemeral entries again.
+   * How long the cluster keeps this client's session without a heartbeat, in milliseconds: 5,000 to 86,400,000;
+   * 30,000 by default. When the session expires, its locks are released, and pending commands and loops over events
+   * fail with `SessionExpired`. The client opens a new session, and registers its callbacks and ephemeral entries
+   * again. Lower values free the locks of crashed clients sooner.
    */
   readonly sessionTimeoutMs?: number;
   /**
@@ -62,7 +62,7 @@ export interface ConnectOptions extends ClientCredentials {
   readonly reservedSession?: boolean;
   /** Limits for the pending commands of this client. Beyond them, commands reject with `Overloaded`. */
   readonly window?: Partial<PendingLimits>;
-  /** A read token from another client's `cluster.readToken()`; see `Cluster.observeToken`. */
+  /** A read token from another client's `cluster.readToken()`: queries see at least what that client has seen. */
   readonly readToken?: string;
   /** Wrap every call made through the connection; the first is the outermost. */
   readonly interceptors?: readonly Interceptor[];
@@ -75,6 +75,7 @@ export interface ConnectOptions extends ClientCredentials {
   readonly transport?: Dialer;
   /** Limits of connections. `maxConnections` has no effect in a client. */
   readonly limits?: Partial<ConnectionLimits>;
+  /** An object with `log(level, message, fields)`. Silent by default. */
   readonly logger?: Logger;
   readonly clock?: Clock;
   /** For tests. Two clients of one cluster must not draw the same numbers: they identify new sessions. */

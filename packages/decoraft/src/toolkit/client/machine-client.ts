@@ -48,7 +48,7 @@ function mergeOptions(options: CallOptions, more: CallOptions): CallOptions {
 }
 
 /**
- * Returns `client.live.get` for `client.get`. For bindings to frameworks.
+ * Returns `client.live.get` for `client.get`, for bindings to UI frameworks.
  *
  * @throws DecoraftError `InvalidArgument` unless `query` is a query of a generated client.
  */

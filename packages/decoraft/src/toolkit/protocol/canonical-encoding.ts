@@ -50,8 +50,8 @@ export function canonicalEncode(value: unknown): Uint8Array {
 }
 
 /**
- * Returns {@link canonicalEncode} as a string with one character per byte, for use as a Map key. Equal values
- * have equal keys. The key contains the text of each `Secret`, unmasked.
+ * Returns a string that is equal for equal values, to use objects as keys of a `Map`. It has one character for each
+ * byte of {@link canonicalEncode}. The key contains the text of each `Secret`, unmasked.
  *
  * @throws DecoraftError As {@link canonicalEncode}.
  */

@@ -145,22 +145,34 @@ export interface GroupLimits {
   readonly cachedReplyBytes: number;
   /** Subscriptions of the group. More are refused with `Overloaded`. */
   readonly subscriptions: number;
-  /** Unacknowledged events of one subscription. Above, the subscription ends with `SubscriptionOverflow`. */
+  /**
+   * Unacknowledged events of one subscription. Above, the subscription ends with `SubscriptionOverflow`. All named
+   * subscriptions together have four times this limit.
+   */
   readonly pendingEvents: number;
-  /** Bytes of these events. */
+  /** The same limit for the bytes of unacknowledged events. A single larger event also ends its subscriptions. */
   readonly pendingEventBytes: number;
-  /** Pending timers of all single machines together. A client's command that adds more fails with `Overloaded`. */
+  /**
+   * Pending timers of all machines without entities together. A client's command that adds more fails with
+   * `Overloaded`.
+   */
   readonly timers: number;
   /**
-   * Pending messages for this group, and for each neighbour after a split. A client's command that sends more
-   * fails with `Overloaded`.
+   * Pending messages for this group, and after a split for each neighbouring part (shard). A client's command that
+   * sends more fails with `Overloaded`.
    */
   readonly messages: number;
-  /** Bytes of all these messages, with 512 for each. Dead letters have as much again, and at least the default. */
+  /**
+   * The same limit for the bytes of all pending messages, with 512 added for each message. Dead letters have as much
+   * again, and at least the default.
+   */
   readonly messageBytes: number;
 }
 
-/** The group limits that an application may set. The limits of cached replies are constant. */
+/**
+ * The limits on which the nodes of a group agree. `startNode({ groupLimits })` sets them for a new group,
+ * `node.raft.configure({ … })` changes them later, and `node.raft.limits` shows them.
+ */
 export type GroupLimitOptions = Partial<Omit<GroupLimits, 'cachedReplies' | 'cachedReplyBytes'>>;
 
 /**

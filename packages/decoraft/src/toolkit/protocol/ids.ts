@@ -19,9 +19,12 @@ export const MASTER_MACHINE = 0 as MachineId;
 /** The machine that manages members, sessions and subscriptions. */
 export const CONFIGURATION_MACHINE = 1 as MachineId;
 
-/** Name of the service that lists the machines of a group. */
+/** Name of the built-in machine that lists the others: `new MasterClient(cluster, MASTER_NAME).machines()`. */
 export const MASTER_NAME = 'decoraft.master';
-/** Name of the service that reports members, sessions, subscriptions and limits of a group. */
+/**
+ * Name of the built-in machine for `new ConfigurationClient(cluster, CONFIGURATION_NAME)`, which has `members()`,
+ * `sessions()`, `subscriptions()` and `limits()`.
+ */
 export const CONFIGURATION_NAME = 'decoraft.configuration';
 
 /** Whether the ID is reserved for one of the built-in machines. */

@@ -1,6 +1,7 @@
 /** The files of a project that both the generator and a node read. */
 import { stableHash } from '../base/index.js';
 
+/** The name of the file that records the IDs and types of all classes. */
 export const LOCK_FILE_NAME = 'decoraft.lock.json';
 
 /** Next to the lock. Holds the manifest `ID.txt` of each draft, and `parts/HASH.txt`: see `release-format.ts`. */

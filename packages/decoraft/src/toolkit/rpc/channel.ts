@@ -204,6 +204,7 @@ export interface ChannelOptions extends ClientCredentials {
   readonly transport?: Dialer | undefined;
   /** Time limit in milliseconds for connecting and the hello exchange together. Default: 5,000. */
   readonly connectTimeoutMs?: number | undefined;
+  /** Limits of the connection. */
   readonly limits?: Partial<RpcLimits> | undefined;
   /**
    * Sent with every call and stream. Metadata of the call itself takes precedence. A function is called for

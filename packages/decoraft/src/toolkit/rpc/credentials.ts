@@ -8,8 +8,9 @@ export type ClusterSecret = string | readonly string[];
 
 /** Paths of PEM files. Changed files are used without a restart. */
 export interface TlsFiles {
-  /** The own certificate, followed by intermediate ones. */
+  /** The certificate of this side, followed by intermediate ones. */
   readonly cert?: string | undefined;
+  /** The private key of `cert`. */
   readonly key?: string | undefined;
   /** The authorities that issue the certificates of the other side. */
   readonly ca?: string | undefined;

@@ -3,13 +3,13 @@ import { DecoraftError, is, MAX_INT32, parseOptions } from '../base/index.js';
 /** The option `limits` of a node or a client. */
 export interface ConnectionLimits {
   /**
-   * Largest message in bytes, including payload and frame. A larger one closes the connection. All other size
-   * limits derive from it: see `message-limits.ts` of `protocol/`.
+   * Largest message in bytes, with its frame; at least 1 MiB. A larger one closes the connection. Requests and
+   * results must fit: a command, query or subscription must be 64 KiB smaller. Nodes may have different values.
    */
   readonly maxMessageBytes: number;
   /**
-   * Open connections of a server. One more displaces an idle or unidentified one, or is closed at once. On
-   * Linux, at most three quarters of the limit of open files.
+   * Open connections of a server. A further connection displaces an idle or unauthenticated connection, or is closed
+   * at once. On Linux, at most three quarters of the limit of open files.
    */
   readonly maxConnections: number;
 }

@@ -86,6 +86,7 @@ const CLIENT_CODE_OFFSET = 3_000;
  */
 const POLL_INTERVAL_MS = 10;
 
+/** Options of {@link webSocketDialer}. */
 export interface WebSocketDialerOptions {
   /** The constructor to use in place of the platform's. */
   readonly WebSocket?: WebSocketConstructor | undefined;

@@ -35,6 +35,7 @@ import { RowDirectory } from './rows/row-directory.js';
 import { recoverSnapshots, SnapshotFiles } from './snapshots/snapshot-store.js';
 import type { LogOwner, LogStoreWithStatistics, OpenOptions, Storage } from './storage.js';
 
+/** Options of {@link durableStorage}. */
 export interface DurableStorageOptions {
   /** Logs records that recovery discarded (`warn`) and failures (`error`). By default that of the group. */
   readonly logger?: Logger;

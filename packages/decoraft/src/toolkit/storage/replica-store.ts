@@ -32,7 +32,7 @@ export function getPlacedDirectory(dataDir: string): string {
   return `${dataDir}/placed`;
 }
 
-/** Keeps each group in a subdirectory of `directory`. */
+/** The port `replicas` of `assembleNode`: keeps each placed group in a subdirectory of `directory`. */
 export function durableReplicaStore(directory: string, options: DurableStorageOptions = {}): ReplicaStore {
   const { clock = systemClock, isNested = false, logger = noopLogger } = options;
   const disk = createRetryingDisk(options.disk ?? nodeDisk, { clock, logger });

@@ -28,9 +28,9 @@ export interface GroupDescription {
   readonly membership?: boolean;
   /** Overrides settings of the node. */
   readonly settings?: Partial<NodeSettings>;
-  /** See `NodeOptions.groupLimits`. */
+  /** Like `groupLimits` of the node. */
   readonly groupLimits?: GroupLimitOptions;
-  /** See `NodeDescription.segmentBytes`. The files of the group grow to this size from 64 KiB. */
+  /** Like `segmentBytes` of the node. The files of the group grow to this size from 64 KiB. */
   readonly segmentBytes?: number;
   /**
    * Called before each attempt to start a replica on this node, also for the parts of a split. Listen to its

@@ -50,9 +50,9 @@ export interface PlacementOptions {
   /** The number of nodes of each group, if the cluster has that many; 3 by default. */
   readonly replicas?: 3 | 5;
   /**
-   * The part of the cluster that may fail together with this node, such as an availability zone. Replicas of
-   * a group go to different zones. `startNode` defaults to `DECORAFT_ZONE`, and then to the name of the host. A
-   * container cannot see that name, so it has no default, and a cluster with more nodes than replicas refuses to split.
+   * The failure domain of this node, such as an availability zone. Replicas of a group go to different zones.
+   * `startNode` defaults to `DECORAFT_ZONE`, and then to the name of the host. A container cannot see that name, so
+   * it has no default, and a cluster with more nodes than replicas refuses to split.
    */
   readonly zone?: string | undefined;
   /** Milliseconds after which the replicas of a node that is down are replaced; 300,000 by default. */

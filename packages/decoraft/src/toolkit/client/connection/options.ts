@@ -73,9 +73,9 @@ export interface CallOptions {
    */
   readonly metadata?: Metadata;
   /**
-   * For backends: makes the call as this user, with the user's access rules, quotas and ownership. The user has
-   * only the given roles, by default none. With the role `decoraft:backend`, the call keeps the rights of a backend,
-   * and the user only pays for it, from her shared account `decoraft:shared:ID`.
+   * For backends: makes the call as this user, with the user's access rules, quotas and ownership. The user has only
+   * the given roles, by default none. With the role `decoraft:backend`, the call keeps the rights of a backend, and
+   * the user only pays for it, from the shared account `decoraft:shared:ID`.
    *
    * The call rejects with `PermissionDenied` unless the connection has the secret, the role `decoraft:admin`, or
    * `decoraft:backend` and all of these roles. It rejects with `Unauthenticated` for a revoked user, and with

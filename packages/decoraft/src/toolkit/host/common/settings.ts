@@ -1,32 +1,34 @@
 import { DecoraftError, is, parseOptions } from '../../base/index.js';
 
-/** The option `settings` of a node. Must be the same on all nodes of a cluster. */
+/** The option `settings` of a node. Must be the same on all nodes of a cluster; only `cacheBytes` may differ. */
 export interface NodeSettings {
   /**
-   * Ticks of 50 ms without a leader before a node campaigns; randomised up to twice this value (§5.2). At
-   * least 3, and 10 by default.
+   * Ticks of 50 ms without a leader before a node campaigns; randomised up to twice this value (Raft §5.2). At least
+   * 3, and 10 by default. Raise it only if elections happen without a failure: higher values tolerate slower hosts,
+   * but a failover takes longer.
    */
   readonly electionTicks: number;
   /**
    * Milliseconds of CPU time that one call of your code may take: a command, timer, message or query, with its
-   * access rule and indexes. A slower call changes nothing, and fails with `ResourceExhausted`. The migration
-   * of a single machine has ten times as long. At least 50, and 1,000 by default.
+   * access rule and indexes. A slower call changes nothing, and fails with `ResourceExhausted`. The migration of a
+   * machine without entities has ten times as long. At least 50, and 1,000 by default.
    */
   readonly callTimeoutMs: number;
   /**
-   * Lets reads with `lease` consistency rely on the leader's lease instead of a round of heartbeats (thesis
-   * §6.4.1). Faster, but only safe if no node's clock runs more than 10% faster than another's. Off by
-   * default: `lease` reads are then linearizable. `linearizable` reads never rely on a lease.
+   * Lets reads with `lease` consistency rely on the leader's lease instead of a round of heartbeats (Raft thesis
+   * §6.4.1). Faster, but only safe if no node's clock runs more than 10% faster than another's. It also disables the
+   * fast failover. Off by default: `lease` reads are then linearizable. `linearizable` reads never rely on a lease.
    */
   readonly leaseReads: boolean;
   /**
-   * Applied entries after which a node takes a snapshot and compacts its log. Each command of a batch counts
-   * as one. Above 32 MiB, the number grows with the size of the last snapshot.
+   * Applied entries after which a node takes a snapshot and compacts its log, unless their run time has caused a
+   * snapshot earlier. Each command of a batch counts as one. The number grows in proportion once the state without
+   * entities and rows exceeds 32 MiB.
    */
   readonly snapshotEntries: number;
   /**
-   * Bytes of applied entries after which a node takes a snapshot, or the size of the last snapshot if that is
-   * more. The log tail kept after it is at most about half of this.
+   * Bytes of applied entries after which a node takes a snapshot, or the size of the state in the heap if that is
+   * more. The log tail kept after it is at most about half of this. Lower values keep the log smaller.
    */
   readonly snapshotBytes: number;
   /**
@@ -35,14 +37,15 @@ export interface NodeSettings {
    */
   readonly maxSnapshotBytes: number;
   /**
-   * The part of the heap limit above which commands that add data fail with `NoSpace`. Snapshots need the
-   * rest. Everything in the process counts, except garbage. The same part of all memory limits the heap and
-   * binary data together. 1 disables both checks.
+   * The fraction of the heap limit above which commands that add data fail with `NoSpace`. Snapshots need the rest.
+   * Everything in the process counts, except garbage. The same fraction of all memory limits the heap and binary
+   * data together. 1 disables both checks.
    */
   readonly maxHeapFraction: number;
   /**
-   * The estimated memory of the awake entities and cached rows of all groups together, in bytes. By default, a 24th
-   * of the heap's limit. It must be at most half of what {@link maxHeapFraction} allows.
+   * The estimated memory of the cached entities and rows of all groups together, in bytes. By default, a 24th of the
+   * heap's limit. It must be at most half of what {@link maxHeapFraction} allows; `node --max-old-space-size` raises
+   * that.
    */
   readonly cacheBytes?: number;
   /**
@@ -52,8 +55,8 @@ export interface NodeSettings {
    */
   readonly maxHistoryMs: number;
   /**
-   * Entries between comparisons of the servers' states through the log; 0 disables them. The leader also
-   * starts one before its own snapshots, which costs it nothing extra.
+   * Entries between comparisons of the replicas' states through the log; 0 disables them. The leader also starts one
+   * before its own snapshots, which costs it nothing extra.
    *
    * A comparison costs each server one small entry and as much CPU as a snapshot: about 20 to 60 ms per
    * megabyte in the heap. Like `snapshotEntries`, the number grows with the state. A value of 1 compares after

@@ -92,9 +92,9 @@ export interface SecurityOptions extends AccessRules {
    */
   readonly quotas?: QuotasOption | undefined;
   /**
-   * Admits callers without a token or certificate as visitors, who can only call queries with the option `public`.
-   * Each address has the quotas of one user, and all together use at most half of the node. An invalid token is
-   * still refused. Off by default.
+   * Admits callers without a token or certificate as visitors (anonymous users), who can only call queries with the
+   * option `public`. Each address has the quotas of one user, and all together use at most half of the node. An
+   * invalid token is still refused. Off by default.
    */
   readonly visitors?:
     | {

@@ -46,31 +46,38 @@ import { VisitorRoom } from '../visitors/room.js';
 import { PAUSE_CHECK_MS, type WorkScheduler } from '../work-scheduler.js';
 import { createUserMemory, Holder, type Room } from './room.js';
 
-/** The limits of one user on one node. Each is a positive integer, or Infinity. */
+/**
+ * The option `quotas`: the limits of one user. Each is a positive integer, or `Infinity`. `entities`, `storedBytes`
+ * and `timers` have their lowest defaults here: unless you set them, they grow with the free space.
+ */
 export interface Quotas extends StoredQuotas {
-  /** Open connections, including those of HTTP while they carry a request. */
+  /** Open connections to one node. With HTTP, tokens and running requests count. */
   readonly connections: number;
   /**
-   * The encoded arguments of one call, and the number of values in them. A whole request may have twice this
-   * size, and at least 1 MiB.
+   * The encoded arguments of one call or the body of an HTTP request, and the number of values in them. A whole
+   * request may have twice this size, and at least 1 MiB.
    */
   readonly argumentBytes: number;
-  /** Running requests and streams. */
+  /** Running requests and streams on one node. A cancelled call counts while its method still runs. */
   readonly calls: number;
   /** Open sessions, per group. */
   readonly sessions: number;
   /** The longest timeout of a session. A longer one is shortened. */
   readonly sessionTimeoutMs: number;
-  /** Subscriptions, per group; separately, live queries. Large parameters count as several. */
+  /** Subscriptions, per group; separately, live queries on one node. Large parameters count as several. */
   readonly subscriptions: number;
   /** Decoded arguments, HTTP bodies and the results of live queries; separately, the unacknowledged replies and events of each group. */
   readonly keptBytes: number;
   /**
    * Milliseconds per second, averaged over about five seconds, for the user's commands, timers and messages, and for
-   * its traffic. Any other call only counts with its time above 10 ms, and only if a lighter caller has waited for it.
+   * its traffic. Any other call only counts with its time above 10 ms, and only if a caller with less usage has
+   * waited for it.
    */
   readonly workMs: number;
-  /** Bytes per hour that the node appends to the log for the user. An idle user may use them all at once. */
+  /**
+   * Bytes per hour that the node appends to the log for the user, even for refused commands. An idle user may use
+   * them all at once.
+   */
   readonly loggedBytes: number;
 }
 

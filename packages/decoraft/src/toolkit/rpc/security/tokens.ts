@@ -18,6 +18,7 @@ export const loadJose = (): Promise<typeof Jose> => (jose ??= import('jose'));
 
 export const EXPIRED_TOKEN = 'the token has expired; get a new one, or pass `token` as a function';
 
+/** Options of `createToken`. */
 export interface TokenOptions {
   /** The secret of the cluster. The first of several signs the token. */
   readonly secret: ClusterSecret;

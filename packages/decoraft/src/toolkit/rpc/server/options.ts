@@ -22,12 +22,13 @@ import { hasAuthentication, type SecurityOptions } from '../security/authenticat
 import type { ServerInterceptor } from './service-registry.js';
 import { stderrLogger } from './stderr-logger.js';
 
+/** Options of `RpcServer`. */
 export interface RpcServerOptions extends SecurityOptions {
   /** `host:port` or `[::1]:port`. Port 0 selects a free port. */
   readonly address: string;
   /**
-   * Accepts unencrypted connections from other machines. With `secret` or `auth`, clients still need a token.
-   * Without them, it also lets the server start in production. Default: `DECORAFT_INSECURE`.
+   * Accepts unencrypted connections from other hosts. With `secret` or `auth`, clients still need a token. Without
+   * them, it also lets the server start in production. Default: `DECORAFT_INSECURE`.
    */
   readonly insecure?: boolean | undefined;
   /**
@@ -38,6 +39,7 @@ export interface RpcServerOptions extends SecurityOptions {
   readonly origins?: readonly string[] | undefined;
   /** Wrap the handlers of all services. The first one is the outermost. */
   readonly interceptors?: readonly ServerInterceptor[] | undefined;
+  /** Limits of connections. */
   readonly limits?: Partial<RpcLimits> | undefined;
   /**
    * Whether callers in the same process connect without a socket. The same checks, limits and errors apply,

@@ -86,6 +86,7 @@ const WEIGHT = 1 / 8;
 /** The IDs 0 and 1 belong to the master and configuration services. */
 const RESERVED_IDS = 2;
 
+/** Options of `RpcServer.register`. */
 export interface ServiceOptions {
   /** Replaces the stable hash of the name. Unsigned, 32 bits, at least 2: see {@link RESERVED_IDS}. */
   readonly id?: number | undefined;

@@ -20,6 +20,7 @@ import { type ChannelOptions, ChannelPool, decodeValue, serviceId } from '../../
 import { AdminServiceClient } from '../group/generated/admin-service.client.js';
 import { LeaderClient, toServiceTarget } from '../group/leader-client.js';
 
+/** Options of {@link ClusterAdmin}. */
 export interface ClusterAdminOptions extends ChannelOptions {
   /** Addresses of members, at least one of which must respond. */
   readonly addresses: readonly string[];

@@ -20,6 +20,7 @@ import { type LogReader, nodeId } from '../../raft/index.js';
 import type { NodeLog } from '../../storage/index.js';
 import { LeaderClient } from './leader-client.js';
 
+/** Options of `RaftService.join`. */
 export interface JoinOptions {
   /** Joins as a permanent learner, which replicates the log but never votes. */
   readonly learner?: boolean;

@@ -57,6 +57,7 @@ export interface PlacedReplica {
   readonly findHosts: () => readonly string[];
 }
 
+/** Options of `RaftService`. */
 export interface RaftServiceOptions {
   /** Serves the group. Other services and groups may share it. */
   readonly server: RpcServer;
@@ -72,8 +73,9 @@ export interface RaftServiceOptions {
   /** Name of the group; the same on all nodes. Required if the server hosts several. */
   readonly group?: string;
   /**
-   * The features of the group, such as `workflows` of `decoraft/features/workflows`; none by default. Their order does
-   * not matter. All nodes must have the same: a node stops with `SchemaMismatch` if it lacks one that the group uses.
+   * The features of the group, such as `workflows` of `decoraft/features/workflows`; none by default. Their order
+   * does not matter. All nodes must have the same: a node stops with `SchemaMismatch` if it lacks one that the group
+   * uses. Keep a feature once you have used it, because the log and the snapshots may still refer to it.
    */
   readonly features?: readonly Feature[];
   /** Timing and limits; must be the same on all nodes. */
@@ -96,7 +98,7 @@ export interface RaftServiceOptions {
   readonly random?: Random;
   /** By default that of the server. Also the default of the storage and of a membership. */
   readonly logger?: Logger;
-  /** See {@link NodePorts.soon}; `setImmediate` by default. */
+  /** Runs a callback after pending I/O; `setImmediate` by default. */
   readonly soon?: (callback: () => void) => void;
   /** @internal */
   readonly openSandbox?: OpenSandbox | undefined;

@@ -8,6 +8,7 @@ import { Health, type HostedMachine, Reflection } from '../../service/standard/i
 import type { ServedGroup } from './feature.js';
 import type { RaftService } from './raft-service.js';
 
+/** Options of {@link addHealth} and {@link addReflection}. */
 export interface StandardServicesOptions {
   readonly server: RpcServer;
   /** Returns the current Raft groups of the server; none by default. */

@@ -71,6 +71,7 @@ export interface OperationOptions extends RoleOptions {
   readonly internal?: boolean;
 }
 
+/** Options of `@qry`. */
 export interface QueryOptions extends OperationOptions, InputOptions, PublicOptions {
   /**
    * The minimum consistency of the query. A call may request a stronger level, never a weaker one.
@@ -85,13 +86,15 @@ export interface QueryOptions extends OperationOptions, InputOptions, PublicOpti
   readonly consistency?: Consistency;
 }
 
+/** Options of `@cmd`. */
 export interface CommandOptions extends OperationOptions, InputOptions {
   /**
-   * If true, the command creates its entity if that does not exist. It also runs on an existing entity. Must be a literal.
+   * If true, the command creates its entity if that does not exist. It also runs on an existing entity. Must be a
+   * literal.
    *
    * Once a class has such a command, its other commands and its queries fail with `NotFound` for an entity that does not
    * exist, so a late call cannot bring a deleted entity back. `error.data.missingEntity` has the `machine` and the `key`.
-   * Roles and `access` are checked first. In a class without this option, every command creates that lacks
+   * Roles and `access` are checked first. In a class without this option, every command creates its entity, unless it has
    * {@link dropIfMissing}.
    */
   readonly creates?: boolean;

@@ -50,6 +50,7 @@ export interface UndeclaredIndexes<Key, Value> extends Record<string, TableIndex
   readonly "the names of the indexes, as in table<Key, Value, 'author' | 'time'>": never;
 }
 
+/** Options of {@link table}. */
 export interface TableOptions<Key, Value, Index extends string = never> {
   /**
    * Further orders of the rows, by names of at most 100 characters. A function returns the key of a row in its
