@@ -6,6 +6,7 @@ import { build } from 'esbuild';
 import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join, posix } from 'node:path';
 import { Application } from 'typedoc';
+import { toPage } from './page-paths.mjs';
 
 export const SITE = import.meta.dirname;
 export const ROOT = dirname(SITE);
@@ -16,13 +17,6 @@ const read = (path) => readFileSync(join(ROOT, path), 'utf8');
 function write(path, text) {
   mkdirSync(dirname(join(PAGES, path)), { recursive: true });
   writeFileSync(join(PAGES, path), text);
-}
-
-/** Converts the path of a Markdown file in the repository to its path in the site. */
-function toPage(path) {
-  if (path === 'docs/README.md') return 'guide/index.md';
-  if (path === 'CHANGELOG.md') return 'reference/changelog.md';
-  return path.replace(/^docs\//, '').replace(/\/README\.md$/, '.md');
 }
 
 /**

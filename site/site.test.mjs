@@ -17,9 +17,10 @@ const DIST = join(SITE, 'dist');
 /** One page of each kind. */
 const SAMPLES = [
   'index',
-  'guide/nightly-job',
-  'coming-from/etcd',
-  'about/comparisons',
+  'manual',
+  'jobs/cron',
+  'coordination/etcd',
+  'reference/options',
   'api/decoraft.sharding',
 ];
 const SCREENS = [
@@ -120,7 +121,7 @@ void test('all links and anchors exist', () => {
 
 void test('llms.txt links to the pages as Markdown', () => {
   const links = readFileSync(join(DIST, 'llms.txt'), 'utf8').match(/(?<=\]\()[^)]+/g);
-  assert.ok(links.includes('/about/limits.md'));
+  assert.ok(links.includes('/start/limits.md'));
   assert.deepEqual(
     links.filter((link) => !existsSync(join(DIST, link))),
     [],
@@ -148,11 +149,11 @@ void test('the count continues after all nodes were killed', async () => {
 });
 
 void test('search finds a page', async () => {
-  await open('about/limits');
+  await open('start/limits');
   await click('#local-search button');
   await waitFor(select('#localsearch-input:focus'));
   await page.send('Input.insertText', { text: 'etcd' });
-  await waitFor(select('.result[href*="coming-from/etcd"]'));
+  await waitFor(select('.result[href*="coordination/etcd"]'));
 });
 
 for (const name of SAMPLES) {

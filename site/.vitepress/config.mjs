@@ -1,6 +1,8 @@
 import { readdirSync, readFileSync } from 'node:fs';
+import { posix } from 'node:path';
 import { defineConfig } from 'vitepress';
 import llms from 'vitepress-plugin-llms';
+import { toPage } from '../page-paths.mjs';
 
 const PAGES = new URL('../generated/', import.meta.url);
 const BASE = process.env.SITE_BASE ?? '/';
@@ -8,17 +10,14 @@ const BASE = process.env.SITE_BASE ?? '/';
 /** Follows the index of the documentation, so that the next page of a guide is the next step. */
 function createSidebar() {
   const index = readFileSync(new URL('../../docs/README.md', import.meta.url), 'utf8');
-  const listed = new Set();
   const sections = index
     .split(/^## /m)
     .slice(1)
     .map((section) => {
-      // A page that a path only mentions after its numbered steps belongs to a later section.
-      const links = section.match(/^(?:\d+\.|-) .*/gm).join('\n');
-      const paths = Array.from(links.matchAll(/\]\((\w[\w/-]*\.md)\)/g), ([, path]) => path);
-      const newPaths = paths.filter((path) => !listed.has(path));
-      for (const path of newPaths) listed.add(path);
-      return { text: section.split('\n')[0], items: newPaths.map(createItem) };
+      const paths = Array.from(section.matchAll(/\]\(([\w./-]+\.md)\)/g), ([, path]) =>
+        posix.join('docs', path),
+      );
+      return { text: section.split('\n')[0], items: paths.map(toPage).map(createItem) };
     });
   const apiPaths = readdirSync(new URL('api/', PAGES), { recursive: true }).filter((path) =>
     path.endsWith('.md'),
@@ -31,26 +30,12 @@ function createSidebar() {
         .toSorted((left, right) => left.localeCompare(right))
         .map((path) => createItem(`api/${path}`)),
     },
-    { text: 'More', items: ['guide/index.md', 'reference/changelog.md'].map(createItem) },
   ];
 }
 
 function createItem(path) {
   const [, title = path] = /^# (.*)/m.exec(readFileSync(new URL(path, PAGES), 'utf8')) ?? [];
   return { text: title.replaceAll(/[`\\]/g, ''), link: `/${path.slice(0, -'.md'.length)}` };
-}
-
-/** On the pages "Coming from…", shows two consecutive code blocks side by side. */
-function pairCodeBlocks(markdown) {
-  const render = markdown.renderer.rules.fence;
-  markdown.renderer.rules.fence = (tokens, at, options, env, self) => {
-    const html = render(tokens, at, options, env, self);
-    if (!env.relativePath?.startsWith('coming-from/')) return html;
-    const visible = tokens.filter(({ content }) => !content.startsWith('<!--'));
-    const isCode = (offset) => visible[visible.indexOf(tokens[at]) + offset]?.type === 'fence';
-    if (isCode(-1) === isCode(1)) return html;
-    return isCode(1) ? `<div class="side-by-side">${html}` : `${html}</div>`;
-  };
 }
 
 /** Passes each `mermaid` block to the component that draws it in the browser. */
@@ -84,18 +69,16 @@ export default defineConfig({
           .replaceAll(/\s/g, '-'),
     },
     attrs: { disable: true },
-    config: (markdown) => void markdown.use(drawDiagrams).use(pairCodeBlocks),
+    config: (markdown) => void markdown.use(drawDiagrams),
   },
   transformPageData({ frontmatter, relativePath }) {
-    if (relativePath.startsWith('coming-from/')) frontmatter.aside = false;
     if (relativePath.startsWith('api/')) frontmatter.outline = [2, 3];
   },
   themeConfig: {
     nav: [
-      { text: 'The toolkit', link: '/guide/three-nodes' },
-      { text: 'A backend', link: '/guide/getting-started' },
-      { text: 'Comparisons', link: '/about/comparisons' },
-      { text: 'Limits', link: '/about/limits' },
+      { text: 'Manual', link: '/manual' },
+      { text: 'Limits', link: '/start/limits' },
+      { text: 'Performance', link: '/performance' },
       { text: 'API', link: '/api/' },
     ],
     sidebar: createSidebar(),

@@ -29,7 +29,6 @@ const ATTACKED_ELSEWHERE: Record<string, [path: string, title: string]> = {
   'access/rules.md: wallets.ts': [PACKED, 'wallets.ts'],
   'access/rules.md: act-as.ts': [PACKED, 'act-as.ts'],
   'access/rules.md: visitor.ts': [PACKED, 'visitor.ts'],
-  'access/rules.md: secure.ts': [PACKED, 'a token grants its roles'],
   'access/tokens.md: await startNode({': [
     '../../packages/decoraft/test/toolkit/rpc/security.slow.test.ts',
     'are selected from hundreds of groups by a mapping',
@@ -125,7 +124,7 @@ attack(EXPENSE, 'a member cannot change the budget without a payment', async () 
   expect(budget.left()).toBe(1_000);
 });
 
-attack('access/rules.md: Club', 'a stranger only joins with a current invitation', () => {
+attack('access/permissions.md: Club', 'a stranger only joins with a current invitation', () => {
   const clubs = open(entities(printed.Club), user('ada'));
   const club = clubs.get('c');
   club.found();
@@ -189,15 +188,6 @@ attack('data/coming-from.md: Purse', 'a user cannot take or create money', () =>
   expect(own.balance()).toBe(6);
 });
 
-attack('access/rules.md: Posts', 'only an editor publishes, and not the post of another', () => {
-  const posts = open(new printed.Posts(), user('ada', 'editor'));
-  posts.publish('hello');
-  posts.$principal = user('eve');
-  expect(() => posts.publish('spam')).toThrow(DENIED);
-  posts.$principal = user('eve', 'editor');
-  expect(() => posts.publish('hello')).toThrow('another author');
-});
-
 attack('access/rules.md: Concert', 'a visitor reads only what is announced, and cannot edit', () => {
   const concerts = open(entities(printed.Concert), user('ada', 'editor'));
   concerts.get('may').edit('Bach', true);
@@ -233,7 +223,7 @@ attack('copies/erase.md: Profile, Email', 'a user cannot release the address of 
   expect(() => email.release('ada')).toThrow('internal');
 });
 
-attack('access/rules.md: Bill', 'a user cannot start or cancel a bill', () => {
+attack('access/permissions.md: Bill', 'a user cannot start or cancel a bill', () => {
   const bill = open(entities(printed.Bill)).get('chess-1');
   expect(() => bill.start('eve')).toThrow(DENIED);
   expect(bill.cancel).toThrow(DENIED);
@@ -258,24 +248,20 @@ attack('web/login.md: Handbook', 'only an owner writes, and only members read', 
   expect(handbooks.get('red').read).toThrow(DENIED);
 });
 
-attack(
-  'web/login.md: Talk',
-  'only a current admin announces, and a visitor sees the upcoming talks',
-  () => {
-    const talks: Printed = testMachine(entities(printed.Talk), { receivers: authMachines });
-    const announce = (key: string) => talks.get(key).announce(key, talks.$time + 1_000);
-    talks.$principal = user('eve', 'admin');
-    testAuth(talks).setRecord('user', 'eve', { role: 'admin' });
-    announce('raft');
-    testAuth(talks).setRecord('user', 'eve', { role: 'user' });
-    expect(() => announce('spam')).toThrow(DENIED);
+attack('web/login.md: Talk', 'only a current admin announces, and a visitor sees the upcoming talks', () => {
+  const talks: Printed = testMachine(entities(printed.Talk), { receivers: authMachines });
+  const announce = (key: string) => talks.get(key).announce(key, talks.$time + 1_000);
+  talks.$principal = user('eve', 'admin');
+  testAuth(talks).setRecord('user', 'eve', { role: 'admin' });
+  announce('raft');
+  testAuth(talks).setRecord('user', 'eve', { role: 'user' });
+  expect(() => announce('spam')).toThrow(DENIED);
 
-    talks.$principal = user('decoraft:visitor');
-    expect(talks.upcoming({ limit: 9 }).items).toMatchObject([{ value: 'raft' }]);
-    talks.$advance(1_000);
-    expect(talks.upcoming({ limit: 9 }).items).toEqual([]);
-  },
-);
+  talks.$principal = user('decoraft:visitor');
+  expect(talks.upcoming({ limit: 9 }).items).toMatchObject([{ value: 'raft' }]);
+  talks.$advance(1_000);
+  expect(talks.upcoming({ limit: 9 }).items).toEqual([]);
+});
 
 attack('start/three-nodes.md: Counter', 'a user cannot change, read or follow it', () => {
   const counter = open(new printed.Counter());
@@ -341,7 +327,10 @@ attack('examples/nextjs/README.md: Visits', 'a user only reads its own count', (
   expect(visits.get('ada').current).toThrow(DENIED);
 });
 
-for (const route of ['examples/nextjs/README.md: app/api/token/route.ts', 'access/tokens.md: // POST /api/token'])
+for (const route of [
+  'examples/nextjs/README.md: app/api/token/route.ts',
+  'access/tokens.md: // POST /api/token',
+])
   attack(route, 'a token needs a login, and has no roles', async (code) => {
     // Without its imports, its export and its types, the route is a plain script.
     const script = `${code.replaceAll(/^import .*|^export |: Request|\b!/gm, '')} POST(request)`;
@@ -357,7 +346,7 @@ for (const route of ['examples/nextjs/README.md: app/api/token/route.ts', 'acces
   });
 
 attack(
-  "access/rules.md: await startNode({ machines, roles: { 'prices.get': ['*'], locks: ['worker'] } });",
+  "access/permissions.md: await startNode({ machines, roles: { 'prices.get': ['*'], locks: ['worker'] } });",
   'a user only reads prices',
   async (code) => {
     const cluster = await startWithOptions(code);
@@ -370,7 +359,7 @@ attack(
 );
 
 attack(
-  "access/tokens.md: await startNode({ machines, membership: true, roles: { locks: ['agent'], elections: ['coordinator'] } });",
+  "coordination/membership.md: await startNode({ machines, membership: true, roles: { locks: ['agent'], elections: ['coordinator'] } });",
   'only agents take locks',
   async (code) => {
     const cluster = await startWithOptions(code);

@@ -1,16 +1,14 @@
-import { readdirSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { dirname, join, normalize } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { globSync } from 'tinyglobby';
 
 const root = fileURLToPath(new URL('../../', import.meta.url));
 
-/** The README and all pages in docs/, by path in the repository. */
+/** The README, all pages in docs/, and those of the examples, by path in the repository. */
 export const PAGES: ReadonlyMap<string, string> = new Map(
-  [
-    'README.md',
-    ...readdirSync(join(root, 'docs'), { recursive: true, encoding: 'utf8' }).map((path) => `docs/${path}`),
-  ]
-    .filter((path) => path.endsWith('.md'))
+  globSync(['README.md', 'docs/**/*.md', 'examples/*/*.md'], { cwd: root })
+    .toSorted()
     .map((path) => [path, readFileSync(join(root, path), 'utf8')]),
 );
 
@@ -28,10 +26,12 @@ export function savedFiles(page: string): ReadonlyMap<string, string> {
   return new Map(Array.from(blocks, ([, path = '', text = '']) => [path, text]));
 }
 
-/** Links from all pages and the changelog to files in this repository. `path` is relative to its root. */
+/** Links from all pages, the changelog and the guide for contributors to files in this repository. `path` is relative to its root. */
 export function documentedLinks(): readonly { page: string; path: string; anchor: string | undefined }[] {
-  const changelog = ['CHANGELOG.md', readFileSync(join(root, 'CHANGELOG.md'), 'utf8')] as const;
-  return [...PAGES, changelog].flatMap(([page, text]) =>
+  const others = ['CHANGELOG.md', 'CONTRIBUTING.md', 'SECURITY.md'].map(
+    (path) => [path, readFileSync(join(root, path), 'utf8')] as const,
+  );
+  return [...PAGES, ...others].flatMap(([page, text]) =>
     [...text.matchAll(/\]\(([^)#\s]*)(?:#([^)\s]+))?\)/g)]
       .filter(([, path = '']) => !/^[a-z]+:/.test(path))
       .map(([, path = '', anchor]) => ({

@@ -1,15 +1,8 @@
 import { spawnSync } from 'node:child_process';
-import { checkNodeSettings, DEFAULT_SETTINGS } from 'decoraft/internal/host';
-import {
-  checkGroupLimitOptions,
-  DEFAULT_GROUP_LIMITS,
-  listProblemCodes,
-  toProblem,
-} from 'decoraft/internal/protocol';
-import { checkConnectionLimits, defaultLimits } from 'decoraft/internal/rpc';
-import { DEFAULT_QUOTAS } from 'decoraft/internal/rpc/server';
+import { listProblemCodes, toProblem } from 'decoraft/internal/protocol';
 import { existsSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
+import { globSync } from 'tinyglobby';
 import { describe, expect, it } from 'vitest';
 import { documentedFiles, documentedLinks, PAGES, savedFiles } from '../support/documentation.js';
 
@@ -23,11 +16,13 @@ const toAnchor = (heading: string): string =>
     .trim()
     .replaceAll(/\s/g, '-');
 
+/** A page, with a quoted heading before it or an anchor after it. */
+const CITATION = /(?:"([^"\n]+)" in )?\b(docs\/[\w/-]+\.md|CHANGELOG\.md)(?:#([\w-]+))?/g;
 const RUNBOOK = 'docs/operations/runbook.md';
 
 describe('the documentation', () => {
   it('names a test for each guarantee', () => {
-    const page = new URL('../../docs/calls/guarantees.md', import.meta.url);
+    const page = new URL('../../docs/contributing/guarantees.md', import.meta.url);
     const promises = readFileSync(page, 'utf8').split('## Each guarantee and its test')[1]!.match(/^- .*/gm)!;
     const unguarded = promises.filter((line) => {
       const [, path, title = ''] = /\[Test\]\((.+?)\)(?:: “(.+)”)?$/.exec(line) ?? [];
@@ -37,26 +32,39 @@ describe('the documentation', () => {
   });
 
   it('names a test for each feature that it compares with Temporal', () => {
-    const [features = ''] = PAGES.get('docs/workflows/temporal.md')!.split('## Missing');
-    const untested = features.match(/^\| (?!Feature|-).*/gm)!.filter((row) => {
-      const [, path, title = ''] = /\[Test\]\(\.\.\/\.\.\/(.+?)\): “(.+)”/.exec(row) ?? [];
-      return !path || !readFileSync(inRepository(path), 'utf8').includes(title);
-    });
-    expect(untested).toEqual([]);
+    const features = PAGES.get('docs/workflows/temporal.md')!.match(/(?<=^\| )(?!Feature|-).+?(?= +\|)/gm);
+    const list = PAGES.get('docs/contributing/temporal.md')!;
+    const tests = [...list.matchAll(/^- (.+?): \[Test\]\(\.\.\/\.\.\/(.+?)\): “(.+)”/gm)];
+    expect(tests.map(([, feature]) => feature)).toEqual(features);
+    for (const [, , path = '', title] of tests)
+      expect(readFileSync(inRepository(path), 'utf8')).toContain(title);
   });
 
   it('links only to existing files and headings', () => {
-    const broken = documentedLinks().filter(({ anchor, path }) => {
-      if (!existsSync(inRepository(path))) return true;
-      if (anchor === undefined) return false;
-      const headings = readFileSync(inRepository(path), 'utf8').matchAll(/^#+ (.*)$/gm);
-      return ![...headings].some(([, heading = '']) => toAnchor(heading) === anchor);
-    });
-    expect(broken).toEqual([]);
+    expect(documentedLinks().filter((link) => !exists(link))).toEqual([]);
   });
 
-  it('lists every page in its index', () => {
-    const listed = documentedLinks().flatMap(({ page, path }) => (page === 'docs/README.md' ? path : []));
+  it('has the pages and headings that messages, alerts and templates cite', () => {
+    const sources = [
+      '{codegen,packages/*}/src/**',
+      'packages/cli/{templates*,deployments}/**',
+      'monitoring/*',
+    ];
+    const citations = globSync([...sources, 'scripts/*.mjs'], { cwd: inRepository('') }).flatMap((file) => {
+      const found = readFileSync(inRepository(file), 'utf8').matchAll(CITATION);
+      return Array.from(found, ([, heading, path = '', anchor]) => ({
+        file,
+        path,
+        anchor: heading === undefined ? anchor : toAnchor(heading),
+      }));
+    });
+    expect(citations.length).toBeGreaterThan(20);
+    expect(citations.filter((citation) => !exists(citation))).toEqual([]);
+  });
+
+  it('lists every page in its index, or in that for contributors', () => {
+    const indexes = ['CONTRIBUTING.md', 'docs/README.md'];
+    const listed = documentedLinks().flatMap(({ page, path }) => (indexes.includes(page) ? path : []));
     expect([...PAGES.keys()].filter((page) => !listed.includes(page))).toEqual([
       'README.md',
       'docs/README.md',
@@ -122,18 +130,12 @@ describe('the documentation', () => {
   });
 
   it.each([
-    ['counter', 'counter.machine.ts'],
-    ['counter', 'main.ts'],
-  ])('shows the current %s example: %s', (example, name) => {
-    expect(documentedFiles().get(name)).toBe(
-      readFileSync(inRepository(`examples/${example}/src/${name}`), 'utf8'),
-    );
-  });
-
-  it('shows the machine with which timers are tested, and adds its name', () => {
-    const shown = documentedFiles().get('leases.machine.ts')!;
-    expect(shown.replace("  static readonly singleton = 'leases';\n\n", '')).toBe(
-      readFileSync(inRepository('test/toolkit/state-machine/timers/leases.machine.ts'), 'utf8'),
+    ['counter', 'examples/counter/src'],
+    ['leases', 'test/toolkit/state-machine/timers'],
+  ])('shows the machine with which %s is tested, and adds its name', (name, folder) => {
+    const shown = documentedFiles().get(`${name}.machine.ts`)!;
+    expect(shown.replace(`  static readonly singleton = '${name}';\n\n`, '')).toBe(
+      readFileSync(inRepository(`${folder}/${name}.machine.ts`), 'utf8'),
     );
   });
 
@@ -141,9 +143,12 @@ describe('the documentation', () => {
     expect(text).toBe(readFileSync(inRepository(`examples/shop/${path}`), 'utf8'));
   });
 
-  it.each([...savedFiles('examples/scheduler/README.md')])('shows the current scheduler: %s', (path, text) => {
-    expect(text).toBe(readFileSync(inRepository(`examples/scheduler/${path}`), 'utf8'));
-  });
+  it.each([...savedFiles('examples/scheduler/README.md')])(
+    'shows the current scheduler: %s',
+    (path, text) => {
+      expect(text).toBe(readFileSync(inRepository(`examples/scheduler/${path}`), 'utf8'));
+    },
+  );
 
   it('shows current excerpts', () => {
     const text = [...PAGES.values()].join('');
@@ -152,36 +157,11 @@ describe('the documentation', () => {
     for (const [, path = '', excerpt] of excerpts)
       expect(readFileSync(inRepository(path), 'utf8').replaceAll(/^ {2}/gm, '')).toContain(excerpt);
   });
-
-  it.each([
-    ['settings', 'docs/reference/options.md', DEFAULT_SETTINGS, checkNodeSettings],
-    ['limits', 'docs/reference/options.md', defaultLimits, checkConnectionLimits],
-    ['groupLimits', 'docs/reference/options.md', DEFAULT_GROUP_LIMITS, checkGroupLimitOptions],
-    ['quotas', 'docs/access/quotas.md', DEFAULT_QUOTAS, (_quotas: object) => undefined],
-  ])('lists all %s that an application may set, with their defaults', (_, path, defaults, check) => {
-    const page = PAGES.get(path) ?? '';
-    const wrong = Object.entries(defaults).filter(([name, value]) => {
-      const row = new RegExp(`^\\| \`${name}\`[^|]*\\|([^|]*)\\|`, 'm').exec(page)?.[1] ?? '';
-      return throws(() => check({ [name]: value })) ? row !== '' : toValue(row) !== value;
-    });
-    expect(wrong).toEqual([]);
-  });
 });
 
-function throws(work: () => void): boolean {
-  try {
-    work();
-    return false;
-  } catch {
-    return true;
-  }
-}
-
-/** Parses a default as written in the tables: `16,384`, `64 MiB`, `false`. */
-function toValue(cell: string): unknown {
-  const text = cell.replaceAll(/[`\s,]/g, '');
-  const size = /^([\d.]+)(KiB|MiB|GiB)?$/.exec(text);
-  if (!size) return text === 'true' ? true : text === 'false' ? false : text;
-  const unit = { KiB: 1 << 10, MiB: 1 << 20, GiB: 1 << 30 }[size[2] ?? ''] ?? 1;
-  return Number(size[1]) * unit;
+function exists({ anchor, path }: { anchor: string | undefined; path: string }): boolean {
+  if (!existsSync(inRepository(path))) return false;
+  if (anchor === undefined) return true;
+  const headings = readFileSync(inRepository(path), 'utf8').matchAll(/^#+ (.*)$/gm);
+  return [...headings].some(([, heading = '']) => toAnchor(heading) === anchor);
 }

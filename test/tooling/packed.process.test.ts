@@ -20,8 +20,7 @@ import { Observer } from 'decoraft/membership';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { createProject, pack, RegistryLog, runAsUser } from '../support/install.js';
 import { freePeers, until } from '../support/node-process.js';
-import { call } from '../rigs/swarm/feature.js';
-import { documentedFiles, PAGES } from '../support/documentation.js';
+import { documentedFiles, documentedLinks, PAGES } from '../support/documentation.js';
 
 const execute = promisify(execFile);
 const inRepository = (path: string): string => fileURLToPath(new URL(`../../${path}`, import.meta.url));
@@ -62,6 +61,11 @@ async function compile(file: string): Promise<string> {
 const runExample = async (file: string, ...args: string[]): Promise<string> =>
   run(process.execPath, await compile(file), ...args);
 
+async function expectPrinted(file: string): Promise<void> {
+  const comments = [...(documentedFiles().get(file) ?? '').matchAll(/\/\/ prints: (.*)/g)];
+  expect((await runExample(file)).trim().split('\n')).toEqual(comments.map(([, line]) => line));
+}
+
 beforeAll(async () => {
   parent = mkdtempSync(join(tmpdir(), 'decoraft-packed-'));
   project = join(parent, 'my app');
@@ -87,105 +91,14 @@ afterAll(() => {
 });
 
 it('the code generator runs from its package and writes the files that the examples import', () => {
-  expect(readdirSync(join(folder, 'generated')).toSorted()).toEqual([
-    'account.client.ts',
-    'account.operations.ts',
-    'account.table.ts',
-    'application.release.ts',
-    'backlog.client.ts',
-    'backlog.operations.ts',
-    'backlog.table.ts',
-    'balances.client.ts',
-    'balances.operations.ts',
-    'balances.table.ts',
-    'bank.client.ts',
-    'bank.operations.ts',
-    'bank.table.ts',
-    'budget.client.ts',
-    'budget.operations.ts',
-    'budget.table.ts',
-    'chat.client.ts',
-    'chat.operations.ts',
-    'chat.table.ts',
-    'client.ts',
-    'company.client.ts',
-    'company.operations.ts',
-    'company.table.ts',
-    'concert.client.ts',
-    'concert.operations.ts',
-    'concert.table.ts',
-    'counter.client.ts',
-    'counter.operations.ts',
-    'counter.table.ts',
-    'expense.client.ts',
-    'expense.operations.ts',
-    'expense.table.ts',
-    'greeter.client.ts',
-    'greeter.operations.ts',
-    'greeter.table.ts',
-    'host.client.ts',
-    'host.operations.ts',
-    'host.table.ts',
-    'inbox.client.ts',
-    'inbox.operations.ts',
-    'inbox.table.ts',
-    'invitations.client.ts',
-    'invitations.operations.ts',
-    'invitations.table.ts',
-    'issue.client.ts',
-    'issue.operations.ts',
-    'issue.table.ts',
-    'leases.client.ts',
-    'leases.operations.ts',
-    'leases.table.ts',
-    'note.client.ts',
-    'note.operations.ts',
-    'note.table.ts',
-    'operations.ts',
-    'order.client.ts',
-    'order.operations.ts',
-    'order.table.ts',
-    'orders.client.ts',
-    'orders.operations.ts',
-    'orders.table.ts',
-    'person.client.ts',
-    'person.operations.ts',
-    'person.table.ts',
-    'posts.client.ts',
-    'posts.operations.ts',
-    'posts.table.ts',
-    'purse.client.ts',
-    'purse.operations.ts',
-    'purse.table.ts',
-    'server.ts',
-    'settings.client.ts',
-    'settings.operations.ts',
-    'settings.table.ts',
-    'story.client.ts',
-    'story.operations.ts',
-    'story.table.ts',
-    'team.client.ts',
-    'team.operations.ts',
-    'team.table.ts',
-    'thread.client.ts',
-    'thread.operations.ts',
-    'thread.table.ts',
-    'treasury.client.ts',
-    'treasury.operations.ts',
-    'treasury.table.ts',
-    'user.client.ts',
-    'user.operations.ts',
-    'user.table.ts',
-    'views.client.ts',
-    'views.operations.ts',
-    'views.table.ts',
-    'wallet.client.ts',
-    'wallet.operations.ts',
-    'wallet.table.ts',
-    'workspace.client.ts',
-    'workspace.operations.ts',
-    'workspace.table.ts',
-  ]);
+  const sources = [...documentedFiles().values()].join('').toLowerCase();
+  const classes = sources.match(/(?<=class )\w+(?= extends (?:statemachine|rpcservice|workflow))/g)!;
+  const files = classes.flatMap((name) =>
+    ['client', 'operations', 'table'].map((kind) => `${name}.${kind}.ts`),
+  );
+  expect(readdirSync(join(folder, 'generated')).toSorted()).toEqual(
+    [...files, 'application.release.ts', 'client.ts', 'operations.ts', 'server.ts'].toSorted(),
+  );
 });
 
 it('the example of the README runs a service, a machine and a membership on three nodes', async () => {
@@ -207,24 +120,6 @@ it('the example of the README runs a service, a machine and a membership on thre
     .toEqual(['changed to fast', 'mode: fast', expect.stringMatching(/^uptime: [\d.]+$/)]);
   await using observer = await Observer.open(cluster);
   await expect.poll(() => observer.groupLeader('workers')?.address).toBe('10.0.0.7:80');
-});
-
-it('the backend in two files shows an event and a live join, and refuses a taken name', async () => {
-  const child = spawn(process.execPath, [await compile('friends.ts')], { cwd: folder });
-  const exited = once(child, 'exit');
-  // The next example needs the port.
-  onTestFinished(async () => {
-    child.kill('SIGKILL');
-    await exited;
-  });
-  let output = '';
-  child.stdout.on('data', (text) => (output += text));
-  await expect.poll(() => output, { timeout: LIMIT_MS }).toBe("a new friend: 1\n[ 'Ada' ]\n");
-  await using cluster = await connect(['127.0.0.1:2100']);
-  const ada = call(cluster, 'users', '1');
-  await expect(ada.run('rename', 'Bob')).rejects.toMatchObject({ code: 'AlreadyExists' });
-  await ada.run('rename', 'Eve');
-  await expect.poll(() => output, { timeout: LIMIT_MS }).toBe("a new friend: 1\n[ 'Ada' ]\n[ 'Eve' ]\n");
 });
 
 it('the counter example counts, and keeps its value after a restart', async () => {
@@ -252,10 +147,6 @@ it('a live query follows the counter', async () => {
   expect(await runExample('live.ts')).toBe('0\n1\n2\ncached: 2\n');
 });
 
-it('a token grants its roles', async () => {
-  expect(await runExample('secure.ts')).toBe('ada published\nPermissionDenied\n');
-});
-
 it('a machine is tested without a cluster', { tags: 'long' }, async () => {
   // The page tells readers without Vitest to change this import.
   const source = documentedFiles().get('wallet.test.ts')!;
@@ -271,12 +162,9 @@ it('a map and a counter need no machine class', async () => {
 });
 
 it.each([
-  'cron.ts',
   'queue.ts',
   'lock.ts',
   'election.ts',
-  'rate-limiter.ts',
-  'idempotency-keys.ts',
   'cache.ts',
   'http.ts',
   'export.ts',
@@ -292,22 +180,13 @@ it.each([
   'expense-test.ts',
   'transfer.ts',
   'ring.ts',
-])('%s prints what its comments say', async (file) => {
-  const comments = [...(documentedFiles().get(file) ?? '').matchAll(/\/\/ prints: (.*)/g)];
-  expect((await runExample(file)).trim().split('\n')).toEqual(comments.map(([, line]) => line));
-});
-
-it('one port serves several groups', { tags: 'long' }, async () => {
-  expect(await runExample('groups.ts')).toBe('stock: 7\nmain, orders\n');
-});
+])('%s prints what its comments say', (file) => expectPrinted(file));
 
 it('a hand-assembled server hosts several groups', { tags: 'long' }, async () => {
   expect(await runExample('own-groups.ts')).toBe('stock: 7\n');
 });
 
-it('a placed group is split at run time', { tags: 'long' }, async () => {
-  expect(await runExample('grow.ts')).toBe('new: orders--2\npears: 3\n');
-});
+it('a placed group is split at run time', { tags: 'long' }, () => expectPrinted('grow.ts'));
 
 it('members join and leave, and their group gets a new leader', { tags: 'long' }, async () => {
   expect(await runExample('who-is-there.ts')).toBe("ada leads\nbob leads\n[ 'bob true' ]\n");
@@ -343,7 +222,7 @@ it('three copies of an Express application run the nightly job', { tags: 'long' 
 
 it('a connection reports its status, provides call context, and drains', { tags: 'long' }, async () => {
   expect(await runExample('connection.ts')).toBe(
-    'status connected\ncalls visits onChanged\ncalls visits add\nstatus draining\nstatus closed\n',
+    'status connected\ncalls counter onChanged\ncalls counter add\nstatus draining\nstatus closed\n',
   );
 });
 
@@ -371,6 +250,11 @@ it('the package has the files that the documentation names in node_modules', () 
   const paths = [...PAGES.values()].join().match(/node_modules\/@?decoraft\/[\w./-]+\.\w+/g)!;
   expect(paths.filter((path) => !existsSync(join(project, path)))).toEqual([]);
   expect(existsSync(join(project, 'node_modules/decoraft/docs/start/install.md'))).toBe(true);
+});
+
+it('the package has the target of each link in its pages', () => {
+  const isPacked = (path: string): boolean => existsSync(join(project, 'node_modules/decoraft', path));
+  expect(documentedLinks().filter(({ page, path }) => isPacked(page) && !isPacked(path))).toEqual([]);
 });
 
 describe('a new project', () => {

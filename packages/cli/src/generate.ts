@@ -162,7 +162,7 @@ function writeOpenApi(options: GenerateOptions, flags: GenerateFlags, terminal: 
   terminal.print(isCurrent ? `${file} is up to date.` : `Wrote ${file}.`);
   if (!flags.serve)
     terminal.printError(
-      'It names each class but a workflow as a single machine. Pass --serve for the names in `machines`, and for entities.',
+      'A class without `singleton` or `entities` counts as a single machine. Pass --serve if you register one under another name, or as entities.',
     );
   return EXIT.done;
 }

@@ -52,10 +52,7 @@ export interface Deployment {
 }
 
 export interface WorkloadContext {
-  /**
-   * A real client, connected over the simulated network. Pass it to generated clients:
-   * `new CounterClient(client, 'counter')`.
-   */
+  /** A real connection over the simulated network. Pass it to the generated `createAppClient`. */
   readonly client: Cluster;
   /** The client's name, such as `client-1`. */
   readonly name: string;
