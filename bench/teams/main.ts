@@ -45,7 +45,6 @@ console.table(
 /** Prints the work of each node, and returns that for an edit. */
 async function measureSize(nodeCount: number): Promise<readonly Counters[]> {
   await using site = new Site(starter);
-  const report = (step: string): void => console.log(`${Math.round(process.uptime())} s: ${step}`);
   report(`starting ${nodeCount} nodes`);
   await site.start(nodeCount);
   report('creating the teams');
@@ -71,6 +70,10 @@ async function measureSize(nodeCount: number): Promise<readonly Counters[]> {
   console.log(`${nodeCount} nodes: the work for an edit, for a visit through n1, and for an idle second`);
   console.table(Object.fromEntries(rows));
   return site.nodes.map((_, at) => getWork(edits, at));
+}
+
+function report(step: string): void {
+  console.log(`${Math.round(process.uptime())} s: ${step}`);
 }
 
 /** Returns the number of actions. */

@@ -45,9 +45,9 @@ export class Dump {
       sort(copies.map(({ _key, member }) => [_key, member.name])),
       sort(teams.flatMap((team) => team.members.map(({ id, name }) => [`${team.id}/${id}`, name]))),
     );
-    const records = this.#read('authRecords').flatMap(({ fields, model }) =>
-      model === 'member' ? fields : [],
-    );
+    const records = this.#read('authRecords')
+      .filter(({ model }) => model === 'member')
+      .map(({ fields }) => fields);
     deepStrictEqual(
       sort(copies.map(({ _key, member }) => [_key, member.id, member.roles.join()])),
       sort(records.map(({ id, organizationId, role, userId }) => [`${organizationId}/${userId}`, id, role])),

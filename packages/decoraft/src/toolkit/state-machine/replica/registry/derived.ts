@@ -37,7 +37,7 @@ export function writeOriginal<Result>(
   write: () => Result,
 ): Result {
   if (!hasDerivedEntities(self.instance)) return write();
-  const before = copyGraph({ ...self.instance });
+  const before = copyGraph(Object.fromEntries(Object.entries(self.instance)));
   const result = write();
   callHook(self, '$afterIntervention', [before, source]);
   return result;
