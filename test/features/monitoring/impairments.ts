@@ -587,7 +587,8 @@ export const IMPAIRMENTS: Readonly<Record<ProblemCode, Impairment>> = {
         {},
         { placement: {}, machines: () => ({ boxes: entities(Box) }) },
       );
-      const [sender = '', receiver = ''] = await cluster.during(cluster.assembled('a').splitGroup('main'));
+      // The first part takes the keys that move. The message to it waits in their parent.
+      const [receiver = ''] = await cluster.during(cluster.assembled('a').splitGroup('main'));
       await cluster.pass(2_000, 50);
       const refusals = IDS.map((id) => {
         const { proposer } = cluster.node(id, receiver).groupStatus.node!;
@@ -599,7 +600,7 @@ export const IMPAIRMENTS: Readonly<Record<ProblemCode, Impairment>> = {
       await cluster.during(boxes.get(STAYS).tell(MOVES, 'hello'));
       // The first delivery must time out.
       await cluster.pass(4_000, 100);
-      return settle(cluster, { group: sender }, () => refusals.forEach((refusal) => refusal.mockRestore()));
+      return settle(cluster, MAIN, () => refusals.forEach((refusal) => refusal.mockRestore()));
     },
   },
   'machine-paused': {
