@@ -216,11 +216,11 @@ describe('decoraft init', () => {
         ids.push(id);
         upstreams.push(address.replace(/\d+$/, variables['PORT'] ?? '3000'));
         expect(variables['DECORAFT_DATA']).toBe(`${volumePath}/decoraft`);
-        expect(variables['DECORAFT_PEERS']).toBe(nodes[0].variables['DECORAFT_PEERS']);
+        expect(variables['DECORAFT_PEERS']).toBe(nodes[0]!.variables['DECORAFT_PEERS']);
       }
       expect(new Set(nodes.map(({ volumePath }) => volumePath)).size).toBe(12);
       // The node of a deployment with one node per host.
-      expect([ids.at(-12), nodes[0].volumePath]).toEqual([hostName, '/var/lib/shop']);
+      expect([ids.at(-12), nodes[0]!.volumePath]).toEqual([hostName, '/var/lib/shop']);
     }
     expect(workspace.read('shop.service').match(/[\w-]+(?==[^=,]+:21\d\d)/g)).toEqual(ids);
     expect(workspace.read('shop.caddy').match(/\S+:30\d\d/g)).toEqual(upstreams);

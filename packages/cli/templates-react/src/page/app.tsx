@@ -61,7 +61,9 @@ function NewTeam() {
   async function createTeam({ name }: Record<string, string>) {
     const { id } = await auth.organization.create({ name, slug });
     setSlug(crypto.randomUUID()); // The button "Back" may restore this page.
-    location.assign(`/?team=${id}`);
+    if (search.has('new')) location.assign(`/?team=${id}`);
+    // The first team appears by itself, and a reload would lose what the user has typed there.
+    else history.replaceState(null, '', `/?team=${id}`);
   }
 
   return (

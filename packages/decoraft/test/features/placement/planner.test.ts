@@ -197,7 +197,7 @@ describe('with several nodes on a host, the planner', () => {
 
   it('lets each host lead its share of the groups', () => {
     const { groups } = converge(onHosts('a1 a2 a3 b1 b2 b3 c1 c2 c3'), createGroups(3));
-    expect(listHosts(groups.map(({ nodes }) => nodes[0]))).toBe('abc');
+    expect(listHosts(groups.map(({ nodes }) => nodes[0]!))).toBe('abc');
   });
 
   it('moves no replica to a node whose zone is still unknown', () => {
