@@ -133,8 +133,9 @@ it('an erasure reaches the copies in all parts', async () => {
   for (const { id } of teams) expect(await listMembers(id)).toEqual([ADA]);
 
   const { id } = teams[0]!;
-  await new Eraser(admin, { machine: 'authMembers', key: `${id}/${ada.id}` }).erase();
-  await expect.poll(() => listMembers(id), POLL).toEqual([ADA]);
+  for (const machine of ['authMembers', 'authChanges'])
+    await expect(new Eraser(admin, { machine, key: `${id}/${ada.id}` }).erase()).rejects.toThrow('is a copy');
+  expect(await listMembers(id)).toEqual([ADA]);
 });
 
 it('an edit of a record reaches its copy, and an operator cannot change a copy', async () => {

@@ -234,9 +234,12 @@ it('erases the records of a user, ends her access, and frees her address', async
     const keys: string[] = [];
     for await (const item of new Eraser(admin, { principal: id }).export())
       if (item.kind === 'entity') keys.push(item.key);
-    return keys.map((key) => key.split('/')[0]);
+    // The key of her copy begins with the ID of the team.
+    return keys.map((key) =>
+      key.endsWith(`/${id}`) && !key.startsWith('user/') ? 'copy' : key.split('/')[0],
+    );
   };
-  expect(await listModels()).toEqual(['account', 'member', 'session', 'user']);
+  expect(await listModels()).toEqual(['account', 'member', 'session', 'user', 'copy']);
   let exported = '';
   for await (const item of new Eraser(admin, { principal: id }).export()) exported += JSON.stringify(item);
   for (const field of ['password', 'token']) expect(exported).toContain(`"${field}":"[secret]"`);

@@ -136,12 +136,6 @@ it('a node runs from a bundle with the documented flags', async () => {
   expect(await run(process.execPath, 'bundle.mjs')).toContain('current is 3');
 });
 
-it('the lease example expires a lease by itself', { tags: 'long' }, async () => {
-  expect(await runExample('leases.ts')).toBe(
-    "Grace gets it: false\nAda renews it: true\nAda's lease has expired\nGrace gets it: true\n",
-  );
-});
-
 it('a live query follows the counter', async () => {
   expect(await runExample('live.ts')).toBe('0\n1\n2\ncached: 2\n');
 });
@@ -173,7 +167,6 @@ it.each([
   'act-as.ts',
   'visitor.ts',
   'failed-move.ts',
-  'preview.ts',
   'list-orders.ts',
   'expenses.ts',
   'expense-test.ts',

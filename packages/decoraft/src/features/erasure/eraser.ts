@@ -189,7 +189,12 @@ export class Eraser {
     const { findings, group, targets } = survey;
     let mayHaveChildren = false;
     for await (const part of this.#walk(group)) {
-      const { exists, isRun, machine } = await this.#in(part).findEntity(name, key);
+      const { exists, isDerived, isRun, machine } = await this.#in(part).findEntity(name, key);
+      if (isDerived)
+        throw new DecoraftError(
+          'InvalidArgument',
+          `${name}/${key} is a copy, which follows its original; erase the original or its user instead`,
+        );
       const address = { machine, key };
       targets.set(toId(address), address);
       if (exists) findings.set(toId(address), { ...address, name, part, relation: 'owned' });

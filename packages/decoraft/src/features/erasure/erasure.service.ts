@@ -14,6 +14,7 @@ import {
 import { type OperatorRequest, OperatorService, ServerGroups } from '../../toolkit/server/index.js';
 import { rpc } from '../../toolkit/service/index.js';
 import type { Replica } from '../../toolkit/state-machine/index.js';
+import { isDerived } from '../../toolkit/state-machine/replica/registry/derived.js';
 import { GroupBackup } from '../backup/index.js';
 import { findTable } from '../placement/index.js';
 import { Split } from '../split/index.js';
@@ -105,7 +106,12 @@ export class ErasureService extends OperatorService {
   @rpc async findEntity(
     name: string,
     key: string,
-  ): Promise<{ readonly machine: MachineId; readonly exists: boolean; readonly isRun: boolean }> {
+  ): Promise<{
+    readonly machine: MachineId;
+    readonly exists: boolean;
+    readonly isRun: boolean;
+    readonly isDerived?: boolean;
+  }> {
     const { request } = this;
     const replica = await readReplica(request);
     const { entities, features } = replica;
@@ -119,7 +125,8 @@ export class ErasureService extends OperatorService {
     }
     checkEntityKey(name, key);
     const exists = features.ownership.holds(store.machine.id, key) && store.readRecord(key) !== undefined;
-    return { machine: store.machine.id, exists, isRun: isWorkflow(store.machine.table) };
+    const { id, instance, table } = store.machine;
+    return { machine: id, exists, isRun: isWorkflow(table), isDerived: isDerived(instance) };
   }
 
   @rpc async listOwnerAddresses(principal: string): Promise<readonly EntityAddress[]> {

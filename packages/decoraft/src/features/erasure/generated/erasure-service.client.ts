@@ -40,6 +40,7 @@ export class ErasureServiceClient extends ServiceClient {
     readonly machine: MachineId;
     readonly exists: boolean;
     readonly isRun: boolean;
+    readonly isDerived?: boolean;
   }> {
     return this.unary('findEntity', [name, key]);
   }

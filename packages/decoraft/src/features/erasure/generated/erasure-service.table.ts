@@ -6,7 +6,8 @@ export const TABLE = `
 service ErasureService
 rpc listGroups(): { name: string; isDeclared: boolean }[]
 rpc describe(): PartDescription
-rpc findEntity(name: string, key: string): { machine: number; exists: boolean; isRun: boolean }
+rpc findEntity(name: string, key: string): { machine: number; exists: boolean; isRun: boolean;
+  isDerived?: boolean }
 rpc listOwnerAddresses(principal: string): EntityAddress[]
 rpc scan(page: Scan): ScanPage
 rpc findTraces(search: Search): Traces
