@@ -15,9 +15,10 @@ const DENIED = { code: 'PermissionDenied' };
 const LIMIT_MS = 120_000;
 const TEXT = '<script>alert(1)</script>';
 
-// The reader copies the AWS variables that the store sets.
 const store = await startS3();
 const reader = await createReader('docs/data/attachments.md');
+// The store has set these variables.
+for (const [name, value] of Object.entries(process.env)) if (name.startsWith('AWS_')) reader.env[name] = value;
 const { a: address } = await freePeers(['a']);
 const secret = createSecret();
 const clusters = [];

@@ -52,7 +52,7 @@ void test('Hono mounts the handler', async () => {
     'src/hono.ts',
     `import { serve } from '@hono/node-server';
 import { Hono } from 'hono';
-${server.replace('http: true', "dataDir: ':memory:'")}
+${server.replace('http: true', "dataDir: ':memory:', insecure: true")}
 const app = new Hono();
 ${hono}
 serve({ fetch: app.fetch, hostname: '127.0.0.1', port: 0 }, ({ port }) => console.log(\`port \${port}\`));`,
