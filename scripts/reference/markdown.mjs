@@ -10,3 +10,8 @@ export function emitTable(headings, rows) {
   const lines = [headings, headings.map(() => '---'), ...rows];
   return lines.map((cells) => `| ${cells.map(toCell).join(' | ')} |`).join('\n');
 }
+
+/** For long names and types, which would leave a table no room for their meaning. */
+export function emitList(items) {
+  return items.map(([name, text]) => `- ${name}: ${text}`.replaceAll(/\s+/g, ' ')).join('\n');
+}

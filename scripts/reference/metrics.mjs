@@ -4,11 +4,11 @@ import { globSync } from 'tinyglobby';
 import ts from 'typescript';
 import { ROOT } from '../workspace.mjs';
 import { readDocstring, readNodes } from './declarations.mjs';
-import { emitTable, listCode, toCode } from './markdown.mjs';
+import { emitList, toCode } from './markdown.mjs';
 
 const INTRODUCTION = `# Metrics
 
-Each node serves these metrics at \`/metrics\`. [Monitoring](../operations/monitoring.md) shows how to scrape them. A metric whose description starts with "Whether" is 1 or 0. Counters start at 0 with the process, except for those of machines.`;
+Each node serves these metrics at \`/metrics\`. [Monitoring](../operations/monitoring.md) shows how to scrape them. The type and the labels follow each name. A metric whose description starts with "Whether" is 1 or 0. Counters start at 0 with the process, except for those of machines.`;
 
 const SECTIONS = {
   node: '## The node and the cluster',
@@ -22,7 +22,10 @@ These metrics come from the [dashboards](../web/dashboards.md) of the ready-made
 
 const DECLARES_METRIC = /\.(gauge|counter|histogram)\(\s*'|name: 'decoraft_/;
 
-const toRow = ({ help, labels, name, type }) => [toCode(name), type, listCode(labels), help];
+const toItem = ({ help, labels, name, type }) => [
+  `${toCode(name)} (${[type, ...labels.map(toCode)].join(', ')})`,
+  help,
+];
 
 const getValue = (object, key) => object.properties?.find((each) => each.name.text === key)?.initializer;
 
@@ -37,14 +40,11 @@ export function emitMetrics() {
       ts.isCallExpression(name.parent) ? readCall(name, nodes) : readDashboardMetric(name, nodes),
     )
     .toSorted((left, right) => (left.name < right.name ? -1 : 1));
-  const tables = Object.entries(SECTIONS).flatMap(([key, text]) => [
+  const sections = Object.entries(SECTIONS).flatMap(([key, text]) => [
     text,
-    emitTable(
-      ['Name', 'Type', 'Labels', 'Meaning'],
-      metrics.filter(({ section }) => section === key).map(toRow),
-    ),
+    emitList(metrics.filter(({ section }) => section === key).map(toItem)),
   ]);
-  return [INTRODUCTION, ...tables];
+  return [INTRODUCTION, ...sections];
 }
 
 /** Reads a call such as `out.gauge(name, help, value)`. A docstring before its statement adds details. */

@@ -13,7 +13,7 @@ import {
   requireDocstring,
   resolveAlias,
 } from './declarations.mjs';
-import { emitTable, listCode, toCode } from './markdown.mjs';
+import { emitList, emitTable, listCode, toCode } from './markdown.mjs';
 
 const INTRODUCTION = `# Options
 
@@ -125,18 +125,29 @@ function emitType(type, level, types) {
     types.find(({ options }) => options.some((option) => option.declaration === declaration));
   const { defaults, node, options, title } = type;
   const listAt = (home) => options.filter((option) => findHome(option) === home);
-  const rows = listAt(type).map(({ declaration, isOptional, name }) =>
-    defaults
-      ? [toCode(name), formatDefault(defaults[name], name.endsWith('Bytes')), describe(declaration)]
-      : [toCode(isOptional ? `${name}?` : name), formatType(declaration.type), describe(declaration)],
-  );
+  const own = listAt(type);
+  const body = defaults
+    ? emitTable(
+        ['Option', 'Default', 'Meaning'],
+        own.map((option) => toRow(option, defaults)),
+      )
+    : emitList(own.map(toItem));
   const homes = [...new Set(options.map(findHome))].filter((home) => home !== type);
   return [
     `${level} ${title}`,
     requireDocstring(node),
-    emitTable(['Option', defaults ? 'Default' : 'Type', 'Meaning'], rows),
+    body,
     ...homes.map((home) => `See "${home.title}" for ${listCode(listAt(home).map(({ name }) => name))}.`),
   ];
+}
+
+function toRow({ declaration, name }, defaults) {
+  return [toCode(name), formatDefault(defaults[name], name.endsWith('Bytes')), describe(declaration)];
+}
+
+function toItem({ declaration, isOptional, name }) {
+  const label = toCode(isOptional ? `${name}?` : name);
+  return [`**${label}** (${formatType(declaration.type)})`, describe(declaration)];
 }
 
 /** An option without a docstring has that of its type. */

@@ -63,8 +63,8 @@ describe("a node's port", () => {
     // The generator of the reference infers the labels from the source.
     for (const [, name, type, labels = ''] of text.matchAll(/^# TYPE (\S+) (\w+)\n\w+(\{.*\})?/gm)) {
       const names = labels.match(/(?<=[{,])(?!group=|le=)\w+(?==")/g) ?? [];
-      const row = `| \`${name}\` | ${type} | ${names.map((label) => `\`${label}\``).join(', ')}`;
-      if (name !== 'decoraft_problems') expect(PAGES.get('docs/reference/metrics.md')).toContain(row);
+      const item = `- \`${name}\` (${[type, ...names.map((label) => `\`${label}\``)].join(', ')}`;
+      if (name !== 'decoraft_problems') expect(PAGES.get('docs/reference/metrics.md')).toContain(item);
     }
     runPromtool(context, ['check', 'metrics'], text);
   });
