@@ -195,8 +195,10 @@ async function start(children: ChildProcess[], name: string, args: readonly stri
   return {
     child,
     next: async <Message>() =>
-      (await until(`a message from ${name}`, () => messages.length > 0, 300_000),
-      messages.shift()) as Message,
+      (
+        await until(`a message from ${name}`, () => messages.length > 0, 300_000),
+        messages.shift()
+      ) as Message,
   };
 }
 

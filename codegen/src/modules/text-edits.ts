@@ -1,4 +1,4 @@
-import MagicString from 'magic-string';
+import { MagicString } from 'magic-string';
 import type { ts } from 'ts-morph';
 
 /** Changes a source text, and keeps each line at its number. The changes must not overlap. */

@@ -118,7 +118,7 @@ function getKey(node: ClassMemberTypes): string {
 
 /** Returns the name of a member; for a computed name, its source text. */
 export function getMemberName(node: ClassMemberTypes): string {
-  if (Node.isConstructorDeclaration(node) || Node.isClassStaticBlockDeclaration(node)) return '';
+  if (!Node.isPropertyNamed(node)) return '';
   const name = node.getNameNode();
   return Node.isStringLiteral(name) ? name.getLiteralText() : name.getText();
 }

@@ -235,11 +235,9 @@ export function drawTypes(depth: number): Types {
     .map(([text, values]) => ({ text, values }));
   const options = [object, keyed, fc.oneof(inner, formed)].map(unions);
   const intersection = intersections(fc.oneof(keyed, unions(object)), objects(inner, ['e', 'f']));
-  return (
-    fc
-      .oneof(leaf, keyed, mapped(keyed), formed, formed, formed, intersection, ...options)
-      // The compiler itself calls this endless.
-      .filter(({ text }) => !/Deep<.*Tree</.test(text))
-      .map(blur)
-  );
+  return fc
+    .oneof(leaf, keyed, mapped(keyed), formed, formed, formed, intersection, ...options)
+    // The compiler itself calls this endless.
+    .filter(({ text }) => !/Deep<.*Tree</.test(text))
+    .map(blur);
 }

@@ -21,7 +21,7 @@ export const Article: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   ...application.getFacts('Article', {
-    id: '47cc1dee7108',
+    id: '7cb269ae851e',
     fingerprint: {
       access: 'e5363c1c9bf0',
       'command addComment': 'b7bb22c3ea48',
@@ -43,7 +43,7 @@ export const Article: typeof Source = defineOperations(Source, TABLE, {
       'index byDate': '9d075d2278ae',
       'index byTag': 'd46127361f06',
       'index byWord': '30b5ad0cbf30',
-      bundle: '7d92f545a920',
+      bundle: '3ca74280f1f2',
     },
     declarations: {
       links: [
@@ -117,7 +117,7 @@ export const Article: typeof Source = defineOperations(Source, TABLE, {
     '../user.machine.ts': '3bd59a47',
     '../words.ts': '738b3b00',
     stemmer: '2.0.1',
-    zod: '4.6.7',
+    zod: '4.7.4',
   },
 });
 export type Article = Source;

@@ -7,11 +7,11 @@ import { TABLE } from './site.table.js';
 
 export const Site: typeof Source = defineOperations(Source, TABLE, {
   ...application.getFacts('Site', {
-    id: '16d1a11fff3a',
+    id: 'ede09ab5c463',
     fingerprint: {
       'command publish': '8f67aedcf03c',
       hooks: 'd08928d98354',
-      bundle: 'a8d989d295f9',
+      bundle: 'ba4dac97d5f7',
     },
     declarations: {
       links: [
@@ -90,7 +90,7 @@ export const Site: typeof Source = defineOperations(Source, TABLE, {
     '../user.machine.ts': '3bd59a47',
     '../words.ts': '738b3b00',
     stemmer: '2.0.1',
-    zod: '4.6.7',
+    zod: '4.7.4',
   },
 });
 export type Site = Source;

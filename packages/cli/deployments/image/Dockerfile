@@ -1,5 +1,5 @@
 # All nodes must run the same Node.js, which could otherwise change with each build: see "Upgrade Node.js" in the docs.
-ARG NODE_VERSION=22.24.0
+ARG NODE_VERSION=26.15.1
 
 # The whole project. Operators run `npx decoraft` in this stage, because some commands need the sources.
 FROM node:${NODE_VERSION}-slim AS build

@@ -30,7 +30,7 @@ function addCommand(name: string): Command {
     .command(name)
     .requiredOption('--docker-host <url>', 'The engine, such as unix:///var/run/docker.sock.', parseTarget)
     .option('--base-image <image>', 'Replaces the base image of the Dockerfile.')
-    .option('--newer-image <image>', 'A base image with a newer Node.js.', 'node:24-slim')
+    .option('--newer-image <image>', 'A base image with a newer Node.js.', 'node:26-slim')
     .option('--project <dir>', 'Copy this installed starter, instead of installing a new project.', toPath);
 }
 

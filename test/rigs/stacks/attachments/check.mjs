@@ -18,7 +18,8 @@ const TEXT = '<script>alert(1)</script>';
 const store = await startS3();
 const reader = await createReader('docs/data/attachments.md');
 // The store has set these variables.
-for (const [name, value] of Object.entries(process.env)) if (name.startsWith('AWS_')) reader.env[name] = value;
+for (const [name, value] of Object.entries(process.env))
+  if (name.startsWith('AWS_')) reader.env[name] = value;
 const { a: address } = await freePeers(['a']);
 const secret = createSecret();
 const clusters = [];

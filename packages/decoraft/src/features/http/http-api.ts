@@ -1,3 +1,4 @@
+import type { IncomingMessage, ServerResponse } from 'node:http';
 import {
   type Access,
   amendError,
@@ -157,7 +158,7 @@ export class HttpApi implements HttpHandlers {
   readonly fetch = (request: Request): Promise<Response> => serveFetch(this.#handleMounted, request);
 
   readonly listener = (request: object, response: object): void => {
-    const [incoming, outgoing] = [request, response] as Required<ConstructorParameters<typeof NodeRequest>>;
+    const [incoming, outgoing] = [request, response] as [IncomingMessage, ServerResponse];
     serveNode(this.#handleMounted, new NodeRequest(incoming, outgoing), outgoing);
   };
 

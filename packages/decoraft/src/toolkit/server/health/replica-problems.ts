@@ -117,16 +117,14 @@ function findEarlierDivergence({ meters }: CheckedReplica, { verification }: Raf
 
 function findFaults({ ports }: CheckedReplica, { containment, isLeader }: RaftNode): readonly Finding[] {
   const sinceMs = ports.clock.now() - RECENT_FAULT_MS;
-  return (
-    containment.faults.latest
-      // Every replica has the faults in the log, so only the leader reports them.
-      .filter(({ index, timeMs }) => timeMs > sinceMs && (isLeader || index === undefined))
-      .map(({ method }) => ({
-        code: 'call-exceeded-limit',
-        subject: method,
-        message: `${method} has run out of time, memory or stack`,
-      }))
-  );
+  return containment.faults.latest
+    // Every replica has the faults in the log, so only the leader reports them.
+    .filter(({ index, timeMs }) => timeMs > sinceMs && (isLeader || index === undefined))
+    .map(({ method }) => ({
+      code: 'call-exceeded-limit',
+      subject: method,
+      message: `${method} has run out of time, memory or stack`,
+    }));
 }
 
 function findInState({ quotaWarnings, replica }: CheckedReplica): readonly Finding[] {

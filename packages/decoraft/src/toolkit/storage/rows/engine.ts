@@ -18,7 +18,7 @@ import { toPrefixRange } from '../../rows/index.js';
 
 /** Not a literal in the import, so that bundlers leave the native module alone. */
 const PACKAGE = '@harperfast/rocksdb-js';
-const VERSION = '2.15.0';
+const VERSION = '2.18.0';
 
 /** For all groups of the process together. */
 const WRITE_BUFFER_BYTES = 64 * 2 ** 20;
