@@ -388,6 +388,21 @@ describe('tokens', () => {
     },
   );
 
+  it('refuses a revoked user whose request reaches a frozen server before its next review', async () => {
+    const revoked = new Set<string>();
+    const { address, clock } = await serve({ isRevoked: ({ id }) => revoked.has(id) });
+    const [ada, bob] = [
+      await open(address, { token: await tokenFor('ada') }),
+      await open(address, { token: await tokenFor('bob') }),
+    ];
+    revoked.add('ada');
+    // Time passes, but no timer fires.
+    vi.spyOn(clock, 'monotonicMs').mockReturnValue(clock.monotonicMs() + 15_000);
+    await expect(who(ada)).rejects.toThrow('is revoked');
+    await expect(who(ada)).rejects.toThrow('is revoked');
+    expect(await who(bob)).toMatchObject({ id: 'bob' });
+  });
+
   it('renews a token on the open connection, unless its roles have changed', async () => {
     let roles = ['editor'];
     const auth = vi.fn((): { id: string; roles: string[]; expiresAtMs: number } => ({

@@ -14,6 +14,7 @@
 import {
   type Access,
   type CallName,
+  type Clock,
   createRefusal,
   DecoraftError,
   getErrorMessageWithoutCode,
@@ -34,6 +35,8 @@ const IDENTIFY_WORK_MS = 2;
 const MAX_IDENTIFYING = 1_000;
 /** The function `auth` runs again after this many reviews, and has as many to respond. */
 const REVIEWS_PER_LOOKUP = 5;
+/** After this time without a review, a request is checked by itself. */
+const MAX_REVIEW_AGE_MS = 1_500;
 
 /** The entrance of one server. */
 export class Gate {
@@ -42,16 +45,18 @@ export class Gate {
   readonly authenticator: Authenticator | undefined;
   readonly accounts: Accounts;
   readonly limits: RpcLimits;
+  readonly clock: Clock;
   /** The total of {@link Pass.hold} for callers without an account. */
   trustedBytes = 0;
   /** The oldest first. */
   readonly #identifying = new Set<Seat>();
 
-  constructor(authenticator: Authenticator | undefined, accounts: Accounts, limits: RpcLimits) {
+  constructor(authenticator: Authenticator | undefined, accounts: Accounts, limits: RpcLimits, clock: Clock) {
     this.seats = new Seats(limits.maxConnections);
     this.authenticator = authenticator;
     this.accounts = accounts;
     this.limits = limits;
+    this.clock = clock;
   }
 
   /**
@@ -87,12 +92,14 @@ export class IdentifiedConnection {
   #identity: Identity | undefined;
   /** Since the last verification. */
   #reviews = 0;
+  #reviewedAtMs: number;
   #refusal: string | undefined;
 
   constructor(gate: Gate, seat: Seat, proof: Proof, identity: Identity | undefined) {
     this.#gate = gate;
     this.#proof = proof;
     this.#identity = identity;
+    this.#reviewedAtMs = gate.clock.monotonicMs();
     this.caller = identity && gate.authenticator!.createCaller(identity, proof.remoteAddress, gate.accounts);
     this.limits = this.caller?.servesOthers ? toSharedLimits(gate.limits) : gate.limits;
     this.leave = gate.seats.claim(seat, this.caller?.account, isClient(this.caller));
@@ -118,11 +125,29 @@ export class IdentifiedConnection {
     if (!this.#identity) return undefined;
     if (this.#identity.isLookedUp && ++this.#reviews === REVIEWS_PER_LOOKUP) void this.#lookUp();
     if (this.#reviews > 2 * REVIEWS_PER_LOOKUP) return 'auth() did not respond; connect again';
-    return this.#refusal ?? this.#gate.authenticator!.review(this.#identity, this.#proof.remoteAddress);
+    return this.#refusal ?? this.#findEnd(this.#identity);
   }
 
-  /** Counts a request until {@link Pass.end}. @throws DecoraftError `Overloaded`, and the refusals of `actAs`. */
+  #findEnd(identity: Identity): string | undefined {
+    const reason = this.#gate.authenticator!.review(identity, this.#proof.remoteAddress);
+    if (reason === undefined) this.#reviewedAtMs = this.#gate.clock.monotonicMs();
+    return reason;
+  }
+
+  /** A process that was frozen reads its sockets before its timers fire, so a revoked user's request comes first. */
+  #catchUpOnReview(): void {
+    if (!this.#identity || this.#gate.clock.monotonicMs() - this.#reviewedAtMs <= MAX_REVIEW_AGE_MS) return;
+    const reason = this.#findEnd(this.#identity);
+    if (reason !== undefined) throw createRefusal('Unavailable', reason);
+  }
+
+  /**
+   * Counts a request until {@link Pass.end}.
+   *
+   * @throws DecoraftError `Overloaded`; `Unavailable` if the connection is about to end; the refusals of `actAs`.
+   */
   begin(metadata: Metadata = NO_METADATA): Pass {
+    this.#catchUpOnReview();
     const caller = this.caller?.resolve(metadata);
     if (!caller && actsAsUser(metadata)) {
       const message = 'actAs: this node has no authentication, so it checks no access rule';

@@ -134,7 +134,7 @@ export class RpcServer {
       scheduler,
       limits,
     );
-    const gate = new Gate(authenticator, accounts, limits);
+    const gate = new Gate(authenticator, accounts, limits, clock);
     const sockets = webSocketListener({
       origins,
       logger,
