@@ -1,4 +1,3 @@
-import type { IncomingMessage, ServerResponse } from 'node:http';
 import {
   type Access,
   amendError,
@@ -158,7 +157,8 @@ export class HttpApi implements HttpHandlers {
   readonly fetch = (request: Request): Promise<Response> => serveFetch(this.#handleMounted, request);
 
   readonly listener = (request: object, response: object): void => {
-    const [incoming, outgoing] = [request, response] as [IncomingMessage, ServerResponse];
+    const incoming = request as ConstructorParameters<typeof NodeRequest>[0];
+    const outgoing = response as Parameters<typeof serveNode>[2];
     serveNode(this.#handleMounted, new NodeRequest(incoming, outgoing), outgoing);
   };
 
