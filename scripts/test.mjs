@@ -82,7 +82,7 @@ function runTests() {
     [
       'node_modules/vitest/vitest.mjs',
       'run',
-      '--reporter=./scripts/test-reporter.mjs',
+      `--reporter=${join(import.meta.dirname, 'test-reporter.mjs')}`,
       ...tiers.map((tier) => `--project=${tier}*`),
     ],
     {

@@ -81,7 +81,12 @@ describe('the retry of a caller that has left', () => {
 
   it.each<[string, (response: express.Response) => unknown, RegExp]>([
     ['sendFile', (response) => response.sendFile('package.json', { root: '.' }), /^410 .*interrupted/],
-    ['pipeline', (response) => pipeline(Readable.from(['a', 'b']), response, () => undefined), /^410/],
+    // After Node.js 20, `pipeline` throws for a closed response. The retry then gets that error of the route.
+    [
+      'pipeline',
+      (response) => pipeline(Readable.from(['a', 'b']), response, () => undefined),
+      /^410|^500 .*Cannot pipe/s,
+    ],
     ['a write and an error', (response) => (response.write('a'), Promise.reject(new Error('no'))), /^410/],
     ['a write and an end', (response) => (response.write('a'), response.end('b')), /^200 ab$/],
   ])('gets a final response from Express after %s', async (_, route, expected) => {
@@ -277,4 +282,22 @@ it('a request that ends after a logout does not bring the session back', async (
   await Promise.all([set(), new Promise((resolve) => store.destroy('id', resolve))]);
   await set();
   expect(await get()).toBeNull();
+});
+
+it('a login of @fastify/session wins against requests with the cookie from before it', async () => {
+  const store = forFastify.createSessionStore(cluster, 'sessions');
+  const inGeneration = (generation: string) => ({ cookie: {}, __fastifySessionMetadata: { generation } });
+  const save = (expected: string, next: string) =>
+    promisify((done: (error: Error | null) => void) =>
+      store.compareAndSet('key', expected, inGeneration(next), done),
+    )();
+  const get = promisify((done: (error: Error | null, value?: unknown) => void) => store.get('key', done));
+  await expect(save('key', 'key')).rejects.toMatchObject({ code: 'ENOENT' });
+  // An earlier version of the plugin has stored this session.
+  await new Promise((resolve) => store.set('key', { cookie: {} }, resolve));
+  await Promise.all([save('key', 'key'), save('key', 'logged in')]);
+  await expect(save('key', 'key')).rejects.toMatchObject({ code: 'ENOENT' });
+  expect(await get()).toEqual(inGeneration('logged in'));
+  await new Promise((resolve) => store.destroy('key', resolve));
+  await expect(save('logged in', 'logged in')).rejects.toMatchObject({ code: 'ENOENT' });
 });

@@ -65,10 +65,7 @@ describe('the documentation', () => {
   it('lists every page in its index, or in that for contributors', () => {
     const indexes = ['CONTRIBUTING.md', 'docs/README.md'];
     const listed = documentedLinks().flatMap(({ page, path }) => (indexes.includes(page) ? path : []));
-    expect([...PAGES.keys()].filter((page) => !listed.includes(page))).toEqual([
-      'README.md',
-      'docs/README.md',
-    ]);
+    expect([...PAGES.keys()].filter((page) => !listed.includes(page))).toEqual(['docs/README.md']);
   });
 
   it('has no table row that is cut off from its table', () => {

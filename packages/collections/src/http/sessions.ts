@@ -11,6 +11,8 @@ export interface SessionStoreOptions {
 
 interface WebSession {
   readonly cookie: { readonly expires?: Date | string | null | undefined };
+  /** `regenerate` of `@fastify/session` keeps the key of a session, and changes this generation. */
+  readonly __fastifySessionMetadata?: { readonly generation: string };
 }
 
 /** Replaces a destroyed session for a while, so that a request in flight cannot store it again. */
@@ -24,6 +26,8 @@ type Callback = (error: Error | null, session?: never) => void;
 export interface SessionStore {
   get(id: string, callback: Callback): void;
   set(id: string, session: WebSession, callback?: Callback): void;
+  /** For `@fastify/session`. Fails with the code `ENOENT` unless the stored session has that generation. */
+  compareAndSet(id: string, generation: string, session: WebSession, callback?: Callback): void;
   touch(id: string, session: WebSession, callback?: Callback): void;
   destroy(id: string, callback?: Callback): void;
 }
@@ -59,6 +63,17 @@ export function createSessionStore(
     // If the version has changed, the concurrent write counts as the later one.
     if (value !== DESTROYED) await map.setIfVersion(id, version, text, { ttlMs: getTtlMs(session) });
   };
+  const replaceGeneration = async (id: string, generation: string, session: WebSession): Promise<void> => {
+    const text = JSON.stringify(session);
+    for (;;) {
+      const { value = DESTROYED, version = 0 } = (await map.getEntry(id)) ?? {};
+      if (value === DESTROYED || getGeneration(id, JSON.parse(value) as WebSession) !== generation)
+        throw Object.assign(new Error('The session has ended, or was regenerated'), { code: 'ENOENT' });
+      const isSet = (await map.setIfVersion(id, version, text, { ttlMs: getTtlMs(session) })) !== undefined;
+      // A concurrent write may count as the later one, but must not bring back the cookie from before a login.
+      if (isSet || getGeneration(id, session) === generation) return;
+    }
+  };
   return {
     get: (id, callback) =>
       settle(
@@ -66,9 +81,15 @@ export function createSessionStore(
         callback,
       ),
     set: (id, session, callback) => write(() => replace(id, session), callback),
+    compareAndSet: (id, generation, session, callback) =>
+      write(() => replaceGeneration(id, generation, session), callback),
     touch: (id, session, callback) => write(() => map.touch(id, getTtlMs(session)), callback),
     destroy: (id, callback) => write(() => map.set(id, DESTROYED, { ttlMs: DESTROYED_TTL_MS }), callback),
   };
+}
+
+function getGeneration(id: string, session: WebSession): string {
+  return session.__fastifySessionMetadata?.generation ?? id;
 }
 
 function settle(work: Promise<unknown>, callback: Callback): void {
