@@ -89,7 +89,7 @@ export function createSessionStore(
 }
 
 function getGeneration(id: string, session: WebSession): string {
-  return session.__fastifySessionMetadata?.generation ?? id;
+  return session['__fastifySessionMetadata']?.generation ?? id;
 }
 
 function settle(work: Promise<unknown>, callback: Callback): void {
