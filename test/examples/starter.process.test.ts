@@ -139,7 +139,9 @@ it('the React starter compiles, passes its tests, and admits only the holder of 
   );
 
   expect((await fetch(`${url}/api/token`, { method: 'POST' })).status).toBe(401);
-  expect(await sendMalformedUpgrade(url, '/metrics')).toContain('This port serves');
+  // Node.js 26 hands the proxy no socket for an upgrade with a body, so that ends without a response.
+  expect(await sendMalformedUpgrade(url, '/metrics')).toMatch(/^$|This port serves/);
+  expect((await fetch(`${url}/readyz`)).status).toBe(200);
 }, 300_000);
 
 it.each(['templates', 'templates-react'])('the notes in %s name only pages that exist', (folder) => {

@@ -51,6 +51,7 @@ const COUNTERS = {
   global: ['serials', 'this.last = nextGlobal();'],
   besideRandom: ['serials', 'this.cards.set(crypto.randomUUID() + nanoid() + draw(), next());'],
   joinedWithRandom: ['serials', 'this.cards.set(joined.nextCode(""), joined.draw());'],
+  schemaWithRandom: ['zod', 'return JoinedCard.parse({}).id;'],
   keptPool: ['kept-pool', 'this.last = drawKept();'],
 } as const;
 
@@ -118,7 +119,8 @@ const double = _.memoize((value: number) => 2 * value);
 const joined = { nextCode: createSequence(), draw: drawJoined };
 const drawBound = bind();
 const randoms = { nanoid, draw };
-const Card = z.object({ id: z.string().default(nanoid) });
+const Card = z.object({ id: z.string().default(() => nanoid()) });
+const JoinedCard = z.object({ id: z.string().default(nanoid) });
 const Order = z.object({ count: z.number() });
 export class Board extends StateMachine {
   private cards = new Map<string, number>();

@@ -33,7 +33,7 @@ const flakes = new Snowflake(1_600_000_000_000n);
 const flakeIds = new FlakeId();
 const nextFlakeId = flakeIds.next.bind(flakeIds);
 const nextUlid = monotonicFactory();
-const Card = z.object({ id: z.string().default(nanoid) });
+const Card = z.object({ id: z.string().default(() => nanoid()) });
 export function create(name: string, which: number): string {
   ${cases.join('\n')}
   throw new Error(name);
