@@ -48,23 +48,6 @@ const PLOTS = {
     },
     scalesEachRow: true,
   },
-  entities: {
-    title: 'Processor time per command, by the number of entities; shorter is better',
-    columns: { 'Processor time': TEAL },
-  },
-  disk: {
-    title: 'A snapshot and a restart, by the number of entities; shorter is better',
-    columns: { Snapshot: TEAL, Restart: GREY },
-  },
-  pauses: {
-    title: 'Slowest command with a million records; shorter is better',
-    columns: {
-      'No snapshot, 1st': GREY,
-      'No snapshot, 2nd': LIGHT_GREY,
-      'Snapshot, full load': TEAL,
-      'Snapshot after a burst': LIGHT_TEAL,
-    },
-  },
 };
 
 // In pixels.
