@@ -13,7 +13,7 @@ import { findChromium, Page } from '../../../web/chromium.js';
 import { createReader } from '../reader.mjs';
 import { getSources, getTests, PAGE } from './programs.mjs';
 
-const TOOLS = `bun@1.5 deno@2.9 esbuild vite@8 webpack@5 webpack-cli ts-loader tsx vitest@4 jest@30 ts-jest
+const TOOLS = `bun@1.5 deno@2.9 esbuild vite@8 webpack@5 webpack-cli ts-loader@9 tsx vitest@4 jest@30 ts-jest
   @types/node@20 @types/react @types/express fastify @opentelemetry/api react
   typescript@6.0 typescript-5.9@npm:typescript@5.9 typescript-7.0@npm:typescript@7.0`;
 const SECRET = { DECORAFT_SECRET: 'T0kq7nY2vXh5LrB8cWd1ZsF4gJm9PaE6uNi3oKyQxVw' };
