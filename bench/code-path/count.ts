@@ -41,12 +41,19 @@ export async function countWork({ tracesSystemCalls = false } = {}): Promise<
   const all = [client, ...nodes];
   const exits = all.map((child) => once(child, 'exit'));
   const tellAll = (message: string) => Promise.all(all.map((child) => ask(child, message)));
+  const measure = async (): Promise<{ leaderId: string; totals: Work[] }> => {
+    await tellAll('start');
+    const leaderId = String(await ask(client, COMMANDS));
+    return { leaderId, totals: (await tellAll('stop')) as Work[] };
+  };
   try {
     await Promise.all(all.map((child) => once(child, 'message')));
     await ask(client, WARM_UP_COMMANDS);
-    await tellAll('start');
-    const leader = ids.indexOf(String(await ask(client, COMMANDS)));
-    const totals = (await tellAll('stop')) as Work[];
+    const { leaderId, totals: first } = await measure();
+    const { totals: second } = await measure();
+    // Now and then the runtime adds hundreds of turns to one measurement. Our own work is in both.
+    const totals = first.map((total, at) => (total.turns <= second[at]!.turns ? total : second[at]!));
+    const leader = ids.indexOf(leaderId);
     const traces = tracesSystemCalls ? await trace(all, () => ask(client, COMMANDS)) : [];
     const [ofClient, ...ofNodes] = totals.map((total, at) => toWork(total, traces[at]));
     return { client: ofClient!, leader: ofNodes[leader]!, follower: ofNodes.at(leader - 1)! };

@@ -43,6 +43,7 @@ export { LeaderClient } from './group/leader-client.js';
 export { OperatorRequest, OperatorService, ServerGroups } from './group/operator-service.js';
 export type { NodePorts, PlacedReplica, RaftServiceOptions, SegmentOptions } from './group/options.js';
 export type { ChangeOptions } from './group/admin.service.js';
+export type { TimeAdvance } from './group/log-time-keeper.js';
 export {
   findListedAddress,
   isWildcard,
