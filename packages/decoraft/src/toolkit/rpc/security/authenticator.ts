@@ -77,7 +77,8 @@ export interface SecurityOptions extends AccessRules {
    * Called for each new connection of a client, and every second for each open one. Must be synchronous and
    * fast. If it returns true, the connection ends with its calls and event streams. The sessions of
    * a revoked principal end within 30 s, whatever their timeout. For a user that `actAs` names, it is
-   * called for each request, and every second for each open stream.
+   * called for each request, and every second for each open stream. A node that was frozen also calls it before it
+   * serves a request that has waited.
    *
    * Throw if you cannot tell. The connection then ends too, but with `Unavailable`: the client stays logged in, and
    * tries the other nodes.
