@@ -1,4 +1,4 @@
-/** Rehearses the first release of Decoraft that changes one of its own rules. */
+/** Rehearses the first release of Decoraft that changes its semantics. */
 import { type Cluster, connect } from 'decoraft/client';
 import { hasCode } from 'decoraft/internal/base';
 import { ClusterAdmin, restoreBackup } from 'decoraft/server';

@@ -457,7 +457,7 @@ function describePending(
   { replica }: RaftNode,
 ): string {
   const id = replica.machines.translateId(machineId(machine));
-  // Decoraft's own rules have versions, but no releases.
+  // The semantics have versions, but no releases.
   if (id === SEMANTICS_MACHINE) return `version ${version} of machine ${machine}`;
   const hasActiveNumber =
     replica.machines.activations.byApplication.get(application)?.[0].release === release;

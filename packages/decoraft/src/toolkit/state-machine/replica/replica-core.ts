@@ -268,7 +268,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
     this.machines.register(name, instance);
   }
 
-  /** The version of Decoraft's own rules that the group has activated: see `semantics/versions.ts`. */
+  /** The version of the semantics that the group has activated: see `semantics/versions.ts`. */
   get semantics(): Semantics {
     return this.machines.activations.semantics;
   }

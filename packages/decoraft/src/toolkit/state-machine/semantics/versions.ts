@@ -1,5 +1,5 @@
 /**
- * # Versions of Decoraft's own rules
+ * # Versions of the semantics
  *
  * During a rolling update, two releases of Decoraft apply the same log, and a restore may apply it years later. All
  * must reach the same state. So a release cannot simply raise a limit, or fix a bug in the way an entry is applied.
