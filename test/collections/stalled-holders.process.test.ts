@@ -17,9 +17,6 @@ import { it, type TestContext } from 'vitest';
 import { freePeers } from '../support/node-process.js';
 
 const HOLDER = readFileSync(new URL('stalled-holder.mjs', import.meta.url), 'utf8');
-/** A Node.js that has `await using`. */
-const NATIVE_NODE =
-  Number.parseInt(process.versions.node, 10) >= 24 ? process.execPath : process.env['NODE_24'];
 
 const SUCCESSORS: Record<string, (cluster: Cluster, name: string) => Promise<unknown>> = {
   lock: (cluster, name) => new Lock(cluster, 'locks', name).acquire(),
@@ -51,14 +48,10 @@ const ROWS = Object.keys(SUCCESSORS).flatMap((kind) =>
 );
 
 it.concurrent('a frozen holder writes nothing, where await using is compiled', (context) =>
-  freezeHolder(context, process.execPath, transformSync(HOLDER, { target: 'node20' }).code));
+  freezeHolder(context, transformSync(HOLDER, { supported: { using: false } }).code));
 
-it.concurrent('a frozen holder writes nothing, where await using is native', (context) => {
-  if (NATIVE_NODE) return freezeHolder(context, NATIVE_NODE, HOLDER);
-  const reason = 'the native await using is not tested: run Node.js 24, or set NODE_24 to its executable';
-  process.stderr.write(`${reason}\n`);
-  return context.skip(reason);
-});
+it.concurrent('a frozen holder writes nothing, where await using is native', (context) =>
+  freezeHolder(context, HOLDER));
 
 // Virtual timers do not pass a context on, so this test needs real ones.
 it.concurrent('a round beyond maxHoldMs is fenced, but not the next round that its timer starts', async ({
@@ -93,11 +86,7 @@ it.concurrent('a round beyond maxHoldMs is fenced, but not the next round that i
 });
 
 /** Freezes one process with the holders of all rows, until a successor has taken each resource and written. */
-async function freezeHolder(
-  { expect, onTestFinished }: TestContext,
-  executable: string,
-  code: string,
-): Promise<void> {
+async function freezeHolder({ expect, onTestFinished }: TestContext, code: string): Promise<void> {
   const address = (await freePeers())['a']!;
   const machines = {
     locks: new Locks(),
@@ -118,7 +107,7 @@ async function freezeHolder(
     consistency: 'linearizable',
   });
 
-  const holder = spawn(executable, ['--input-type=module', '--eval', code], {
+  const holder = spawn(process.execPath, ['--input-type=module', '--eval', code], {
     stdio: ['ignore', 'inherit', 'inherit', 'ipc'],
   });
   onTestFinished(() => void holder.kill('SIGKILL'));

@@ -17,6 +17,13 @@ export const ENDINGS: readonly Mutation[] = [
     replace: '',
   },
   {
+    name: 'the error of a disposer is also an unhandled rejection',
+    test: 'packages/decoraft/test/toolkit/base/holder-scope.test.ts',
+    file: 'packages/decoraft/src/toolkit/base/holder-scope.ts',
+    find: 'Object.assign(disposal, { then })',
+    replace: 'Object.assign(disposal.then(), { then })',
+  },
+  {
     name: 'a callback takes a turn for each event',
     test: CALLBACKS_TEST,
     title: 'in one turn',

@@ -46,6 +46,15 @@ it('a callback receives the events of one message in one turn, so that no reply 
   expect(order).toEqual(['a', 'b', 'c', 'next turn']);
 });
 
+it('unsubscribing succeeds if the session expires meanwhile, which removes the subscription too', async () => {
+  const { own, stop, world } = await start();
+  const events = new NotesClient(own, 'notes').onAdded();
+  await world.run(events.ready);
+  let closing: Promise<unknown> | undefined;
+  await world.expire({ after: async () => void (closing = Promise.allSettled([stop(), events.close()])) });
+  expect(await world.run(closing!)).toEqual([{ status: 'fulfilled' }, { status: 'fulfilled' }]);
+});
+
 it('a gap without a listener is printed', async () => {
   const print = vi.spyOn(console, 'warn').mockImplementation(() => undefined);
   const { add, received, world } = await start({ logger: undefined as never });

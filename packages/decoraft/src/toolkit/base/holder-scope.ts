@@ -81,7 +81,10 @@ export function leaveBlock(holder: Holder | undefined, dispose: () => Promise<vo
   if (holders.length === 0) return dispose();
   const scope = scopeAfterBlock ?? enterHolders(holders);
   scope.holders = scope.holders.filter((other) => other !== holder);
-  const disposal = dispose();
+  // A new promise, because `dispose` may return the same one to other callers.
+  const disposal = dispose().then(() => undefined);
+  // The caller's handlers must attach to the promise that it receives, or a rejection would count as unhandled.
+  const attach = disposal.then.bind(disposal);
   const passScope = (next?: (value: unknown) => unknown) =>
     next &&
     ((value: unknown): unknown => {
@@ -93,9 +96,7 @@ export function leaveBlock(holder: Holder | undefined, dispose: () => Promise<vo
       }
     });
   const then = (onDisposed?: () => unknown, onFailed?: () => unknown): Promise<unknown> =>
-    disposal.then(passScope(onDisposed), passScope(onFailed));
-  // A new promise, because `dispose` may return the same one to other callers.
-  const result = disposal.then(() => undefined);
+    attach(passScope(onDisposed), passScope(onFailed));
   // oxlint-disable-next-line unicorn/no-thenable -- The object is a promise already.
-  return Object.assign(result, { then });
+  return Object.assign(disposal, { then });
 }

@@ -5,6 +5,7 @@ import {
   failRunningStream,
   getDetail,
   getErrorMessage,
+  hasCode,
   type Logger,
   MAX_INT32,
   noopLogger,
@@ -282,7 +283,13 @@ export class ClientSubscription implements Subscription<unknown> {
     if (this.#end) return;
     this.end();
     await this.#registered.promise.catch(() => undefined);
-    if (this.#id !== undefined) await this.#feed.unsubscribe(this.#id, this.target);
+    if (this.#id === undefined) return;
+    try {
+      await this.#feed.unsubscribe(this.#id, this.target);
+    } catch (thrown) {
+      // The cluster has removed the subscription with its session.
+      if (!hasCode(thrown, 'SessionExpired')) throw thrown;
+    }
   }
 
   [Symbol.asyncDispose](): Promise<void> {
