@@ -48,6 +48,8 @@ if (!commands) {
 // The install ends with a build.
 if (isInstalled(ROOT)) run('npm run --silent build');
 else run(INSTALL);
+// Otherwise vitest would build again: see `test/support/global-setup.mjs`.
+process.env.DECORAFT_TEST_KEEP_BUILD = '1';
 if (name.startsWith('docs') && !isInstalled(join(ROOT, 'site'))) run(`cd site && ${INSTALL}`);
 if (name === 'parity')
   run('cd test/rigs/parity && npm install --no-package-lock --no-audit --no-fund --loglevel=error');

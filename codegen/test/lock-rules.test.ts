@@ -78,7 +78,7 @@ const PAGE_START = `# Changes
 
 The rules of \`decoraft check\`, which compares your classes with their last [release](../changes/releases.md). \`decoraft explain CODE\` prints one rule.
 
-This page is generated from \`codegen/src/lock/rules.ts\` by \`npm run build && npx vitest run lock-rules --update\`.
+This page is generated from \`codegen/src/lock/rules.ts\` by \`npx vitest run lock-rules --update\`.
 `;
 
 // `decoraft explain` parses the headings and the list items.

@@ -11,7 +11,7 @@ const pages = readdirSync(directory).map((name) => ({
   text: readFileSync(`${directory}${name}`, 'utf8').replaceAll(/^Report:\n\n```text\n[^]*?^```\n\n/gm, ''),
 }));
 
-const UPDATE = 'npm run build && npx vitest run problem-pages --update';
+const UPDATE = 'npx vitest run problem-pages --update';
 
 interface Entry {
   readonly code: string;

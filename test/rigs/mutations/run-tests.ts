@@ -50,8 +50,10 @@ export async function runTests(
     isFirstTier ? '--project=fast' : '--project=!long',
     ...(title === undefined ? [] : [`--testNamePattern=${title.replaceAll(/[$()*+.?[\\\]^{|}]/g, '\\$&')}`]),
   ];
+  // The mutation is only in the built files, so vitest must not build them again.
+  const env = { ...process.env, DECORAFT_TEST_KEEP_BUILD: '1' };
   // A process group, so that a worker in an endless loop ends with its parent.
-  const child = spawn(process.execPath, args, { cwd: directory, detached: true, stdio: 'ignore' });
+  const child = spawn(process.execPath, args, { cwd: directory, env, detached: true, stdio: 'ignore' });
   const kill = (): void => void process.kill(-child.pid!, 'SIGKILL');
   const timer = setTimeout(kill, limitMs);
   process.prependListener('exit', kill);
