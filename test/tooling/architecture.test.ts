@@ -13,11 +13,12 @@ const BELOW_HOST = ['base', 'protocol', 'raft', 'rpc', 'state-machine', 'storage
 const TOOLKIT: Imports = {
   base: [],
   descriptors: [],
+  heap: [],
   protocol: ['base'],
   raft: ['base'],
-  rpc: ['base', 'descriptors'],
+  rpc: ['base', 'descriptors', 'heap'],
   rows: ['base'],
-  sandbox: ['base', 'descriptors'],
+  sandbox: ['base', 'descriptors', 'heap'],
   'state-machine': ['base', 'protocol', 'rows'],
   storage: ['base', 'descriptors', 'raft', 'rows'],
   client: ['base', 'protocol', 'rpc'],
@@ -28,7 +29,17 @@ const TOOLKIT: Imports = {
   service: ['base', 'protocol', 'rpc', 'state-machine', 'client', 'generated'],
   dashboard: ['base', 'protocol', 'rpc', 'state-machine', 'client', 'host', 'service'],
   project: ['base', 'protocol', 'state-machine'],
-  server: [...BELOW_HOST, 'descriptors', 'project', 'sandbox', 'client', 'dashboard', 'host', 'service'],
+  server: [
+    ...BELOW_HOST,
+    'descriptors',
+    'heap',
+    'project',
+    'sandbox',
+    'client',
+    'dashboard',
+    'host',
+    'service',
+  ],
 };
 
 /** The folders of `src/features/`, each with the features that it builds on. All may import the toolkit. */
@@ -204,16 +215,16 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   // CRC-32 of records and of messages between nodes.
   'node:zlib': ['storage', 'host', 'collections'],
   // A server derives its limit for the arguments of users from that of the heap.
-  'node:v8': ['rpc', 'sandbox', 'server', 'monitoring', 'codegen'],
+  'node:v8': ['heap', 'sandbox', 'server', 'monitoring', 'codegen'],
   'node:vm': ['sandbox', 'server', 'node'],
   // The login finds the queue whose request hashes a password.
   'node:async_hooks': ['better-auth'],
   'node:inspector': ['sandbox'],
-  'node:worker_threads': ['rpc', 'sandbox', 'storage', 'cli'],
+  'node:worker_threads': ['heap', 'sandbox', 'storage', 'cli'],
   'node:events': ['storage'],
   'fs-native-extensions': ['storage'],
   'node:dns/promises': ['server'],
-  'node:os': ['cli', 'storage', 'server', 'node'],
+  'node:os': ['cli', 'heap', 'storage', 'server', 'node'],
   // The tools compare paths with those of TypeScript and Vite, and write them into files: always with slashes.
   pathe: ['codegen', 'cli'],
   // These only pass paths to the system, which may be those of network shares.

@@ -17,6 +17,7 @@
  */
 import type { Session } from 'node:inspector';
 import type { CallRecord, Fault } from '../base/index.js';
+import type { HeapLimits } from '../heap/index.js';
 
 /** Memory that both threads share. Each array of numbers has one element. A text begins with its length. */
 export interface SharedState {
@@ -61,8 +62,7 @@ export interface WatchedGroup {
 export interface WatchdogData {
   readonly shared: SharedState;
   readonly recordFormat: number;
-  /** The size of the heap at which V8 ends the process. */
-  readonly heapLimitBytes: number;
+  readonly heapLimits: HeapLimits;
   /** The inspector only reaches the main thread of a process. */
   readonly isMainThread: boolean;
   /** On Linux, the file that has the CPU time of the watched thread. */
@@ -105,7 +105,7 @@ interface Measurement {
 
 export function runWatchdog({
   cpuPath,
-  heapLimitBytes,
+  heapLimits: { oldBytes: heapLimitBytes, youngBytes },
   isMainThread,
   recordFormat,
   shared,
@@ -121,8 +121,8 @@ export function runWatchdog({
   const GRACE_MS = 500;
   /** The CPU time after which the process ends in any case, as in a hook that a rollback runs. */
   const MIN_TOTAL_MS = 30_000;
-  /** Short-lived garbage can fill this much of the heap. */
-  const MIN_GROWTH_BYTES = 48 * 2 ** 20;
+  /** Short-lived garbage can fill this much of the heap: two of the three parts of the young generation. */
+  const MIN_GROWTH_BYTES = Math.max((2 / 3) * youngBytes, 48 * 2 ** 20);
   const MIN_RSS_GROWTH_BYTES = 256 * 2 ** 20;
   /** Several times slower than a full garbage collection on one core. */
   const COLLECTED_BYTES_PER_MS = 100_000;

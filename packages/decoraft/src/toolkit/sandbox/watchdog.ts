@@ -1,12 +1,10 @@
 import { closeSync, fdatasyncSync, ftruncateSync, openSync, readFileSync, realpathSync } from 'node:fs';
-import { getHeapStatistics } from 'node:v8';
 import { isMainThread, Worker } from 'node:worker_threads';
 import { type Fault, getErrorMessage, type LimitedRun, type Logger } from '../base/index.js';
+import { getHeapLimits } from '../heap/index.js';
 import { RECORD_FORMAT } from './record-files.js';
 import { runWatchdog, type SharedState, type WatchdogData, type WatchedGroup } from './watchdog-thread.js';
 
-/** The part of V8's heap limit that only holds new objects. */
-const YOUNG_GENERATION_BYTES = 48 * 2 ** 20;
 const MAX_TEXT_LENGTH = 20_000;
 /** The longest delay of an exit. The watchdog usually disconnects within 10 ms. */
 const DISCONNECT_TIMEOUT_MS = 500;
@@ -141,7 +139,7 @@ function startThread(shared: SharedState): Worker {
   const workerData: WatchdogData = {
     shared,
     recordFormat: RECORD_FORMAT,
-    heapLimitBytes: getHeapStatistics().heap_size_limit - YOUNG_GENERATION_BYTES,
+    heapLimits: getHeapLimits(),
     isMainThread,
     cpuPath: findCpuFile(),
     sharesDescriptors: SHARES_DESCRIPTORS,

@@ -22,7 +22,7 @@
  * dispatcher.
  */
 export type { HttpHandler, HttpRequest, HttpResponse } from './http-routes.js';
-export { getHeapLimitBytes, type RpcServerOptions, SERVER_TYPES } from './options.js';
+export { type RpcServerOptions, SERVER_TYPES } from './options.js';
 export { isRpcHttpServer } from './websocket-listener.js';
 export { type HandlerWrapper, RpcServer } from './rpc-server.js';
 export { stderrLogger } from './stderr-logger.js';

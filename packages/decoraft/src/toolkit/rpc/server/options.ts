@@ -2,8 +2,6 @@
  * The options of a server, with their defaults and checks. They apply to every server, whether `startNode` or
  * the application creates it.
  */
-import { getHeapStatistics } from 'node:v8';
-import { resourceLimits } from 'node:worker_threads';
 import {
   assertSpelling,
   type Clock,
@@ -16,6 +14,7 @@ import {
   parseOptions,
   type Variables,
 } from '../../base/index.js';
+import { getHeapLimitBytes } from '../../heap/index.js';
 import type { Listener } from '../connection.js';
 import { resolveLimits, type RpcLimits } from '../limits.js';
 import { hasAuthentication, type SecurityOptions } from '../security/authenticator.js';
@@ -72,7 +71,6 @@ export interface ResolvedServerOptions extends RpcServerOptions {
   readonly variables: Variables;
 }
 
-const MEBIBYTE = 2 ** 20;
 const ROLES = is.listOf(is.text, 'a list of roles');
 
 /** The options that `startNode` passes on to its server. */
@@ -127,16 +125,4 @@ export function resolveServerOptions(given: RpcServerOptions): ResolvedServerOpt
   const leastBytes = 2 * resolveLimits(given.limits).maxMessageBytes;
   const maxUserHeapBytes = Math.min(MAX_INT32, Math.max(leastBytes, Math.floor(getHeapLimitBytes() / 8)));
   return { ...given, insecure, limits: { maxUserHeapBytes, ...given.limits }, logger, secret, variables };
-}
-
-/**
- * Returns the limit of the old generation, or `Infinity` in Bun and Deno, which cannot measure it. V8 only
- * reports a limit that includes the young generation, which may be larger than a small old one.
- */
-export function getHeapLimitBytes(): number {
-  if ('bun' in process.versions || 'deno' in process.versions) return Infinity;
-  const flags = [process.env['NODE_OPTIONS'] ?? '', ...process.execArgv].join(' ');
-  const flag = [...flags.matchAll(/--max[-_]old[-_]space[-_]size[= ](\d+)/g)].at(-1)?.[1];
-  const mebibytes = Number(flag) || resourceLimits?.maxOldGenerationSizeMb || Infinity;
-  return Math.min(mebibytes * MEBIBYTE, getHeapStatistics().heap_size_limit);
 }

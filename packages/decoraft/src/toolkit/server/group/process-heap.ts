@@ -1,8 +1,7 @@
-import { totalmem } from 'node:os';
 import { getHeapSpaceStatistics, getHeapStatistics } from 'node:v8';
 import { measureMemory } from 'node:vm';
+import { getHeapLimitBytes, getMemoryLimitBytes } from '../../heap/index.js';
 import type { HeapGauge } from '../../host/index.js';
-import { getHeapLimitBytes } from '../../rpc/server/index.js';
 
 /** Reads the old generation, where all state ends up. It only shrinks in a full garbage collection. */
 class ProcessHeap implements HeapGauge {
@@ -40,7 +39,7 @@ class ProcessMemory implements HeapGauge {
   #measuredBytes = 0;
 
   get limitBytes(): number {
-    return Math.min(process.constrainedMemory() || Infinity, totalmem());
+    return getMemoryLimitBytes();
   }
 
   read(): ReturnType<HeapGauge['read']> {
