@@ -259,7 +259,7 @@ function splitSourceMap(output: string, toName: (path: string) => string): Outpu
   const payload = JSON.parse(Buffer.from(encoded, 'base64').toString()) as SourceMapPayload;
   // A source is a URL, in which some characters are escaped.
   const sources = payload.sources.map((url) =>
-    toName(url.replaceAll(/(?:%[\dA-F]{2})+/g, decodeURIComponent)),
+    toName((url ?? '').replaceAll(/(?:%[\dA-F]{2})+/g, decodeURIComponent)),
   );
   const map = new SourceMap({ ...payload, sources });
   return {

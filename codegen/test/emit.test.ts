@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { ts } from 'ts-morph';
 import { describe, expect, test } from 'vitest';
 import { emitClient } from '../src/emit/client.js';
@@ -48,8 +48,8 @@ describe('text', () => {
     ['\u2028', String.raw`'\u2028'`],
   ])('%j is quoted as %s', (value, text) => expect(quote(value)).toBe(text));
 
-  test('a quoted string evaluates to the original', () => {
-    fc.assert(
+  test('a quoted string evaluates to the original', async () => {
+    await fc.assert(
       fc.property(fc.string({ unit: 'binary' }), (value) => {
         // oxlint-disable-next-line typescript/no-implied-eval -- parses the literal.
         expect(new Function(`return ${quote(value)}`)()).toBe(value);
@@ -241,8 +241,8 @@ function getMachine(members: readonly MemberModel[]): MachineModel & { readonly 
   };
 }
 
-test('whatever the types, a client has valid syntax and lines of at most 110 columns', () => {
-  fc.assert(
+test('whatever the types, a client has valid syntax and lines of at most 110 columns', async () => {
+  await fc.assert(
     fc.property(member, (random) => {
       const file = { path: '/src/generated/random.client.ts', importExtension: 'js' } as const;
       const text = emitClient(getMachine([random]), file, { hasLinks: true });
@@ -252,8 +252,8 @@ test('whatever the types, a client has valid syntax and lines of at most 110 col
   );
 });
 
-test('whatever the types, nodes read the table that was emitted', () => {
-  fc.assert(
+test('whatever the types, nodes read the table that was emitted', async () => {
+  await fc.assert(
     fc.property(member, (random) => {
       const machine = getMachine([random]);
       const text = emitTable(machine, '/src/generated/random.table.ts');

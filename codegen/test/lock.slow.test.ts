@@ -1,5 +1,5 @@
 import { parseSchema, parseSignature, type Schema } from 'decoraft/internal/protocol';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { findLockPath, keepDraft, LockSyntaxError, writeFiles } from '../src/index.js';
 import { lockText, readLock, signatureText, typeText } from '../src/lock/lock-text.js';
@@ -58,20 +58,20 @@ const parameter = fc.record({ name, schema, optional: fc.boolean() });
 const SERVICE = { service: 'Api', source: 'api.ts', operations: [] };
 
 describe('the text of a type', () => {
-  test('is parsed to the original type', () => {
-    fc.assert(
+  test('is parsed to the original type', async () => {
+    await fc.assert(
       fc.property(schema, (given) => {
         expect(parseSchema(typeText(given))).toEqual(given);
       }),
     );
   });
 
-  test('and of a signature is parsed to the original', () => {
+  test('and of a signature is parsed to the original', async () => {
     const signature = fc.record(
       { name, parameters: fc.array(parameter, { maxLength: 3 }), rest: parameter, result: schema },
       { requiredKeys: ['name', 'parameters', 'result'] },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(signature, (given) => {
         expect(parseSignature(signatureText(given))).toEqual(given);
       }),

@@ -23,14 +23,12 @@ const createKeyv = (options: KeyvOptions = {}, client = connection): Keyv =>
 
 async function listKeys(keyv: Keyv): Promise<unknown[]> {
   const keys: unknown[] = [];
-  for await (const [key] of keyv.iterator!(undefined)) keys.push(key);
+  for await (const [key] of keyv.iterator()) keys.push(key);
   return keys;
 }
 
-it.each([true, false])('similar namespaces stay apart, with useKeyPrefix %s', async (useKeyPrefix) => {
-  const [first, ...others] = ['a', 'ab', 'a/b', 'a:b'].map((namespace) =>
-    createKeyv({ namespace, useKeyPrefix }),
-  );
+it('similar namespaces stay apart', async () => {
+  const [first, ...others] = ['a', 'ab', 'a/b', 'a:b'].map((namespace) => createKeyv({ namespace }));
   for (const keyv of [first!, ...others]) await cluster.during(keyv.set('key', keyv.namespace));
   expect(await cluster.during(listKeys(first!))).toEqual(['key']);
   await cluster.during(first!.clear());

@@ -1,5 +1,5 @@
 import type { SessionId } from 'decoraft/internal/protocol';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { BarrierResponse, BarrierNotice } from '../src/barriers/barriers.machine.js';
 import type { LeaderChange } from '../src/elections/elections.machine.js';
@@ -49,7 +49,7 @@ describe('an election', () => {
   });
 });
 
-it('a semaphore behaves like a plain list of requests', { tags: 'sampled' }, () => {
+it('a semaphore behaves like a plain list of requests', { tags: 'sampled' }, async () => {
   const action = fc.oneof(
     fc.record({
       kind: fc.constant('acquire' as const),
@@ -61,7 +61,7 @@ it('a semaphore behaves like a plain list of requests', { tags: 'sampled' }, () 
     fc.record({ kind: fc.constant('end' as const) }),
     fc.record({ kind: fc.constant('move' as const) }),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(action, { maxLength: 50 }), (script) => {
       const log = new MachineLog(() => new Semaphores());
       let ann = arriveAt(log);

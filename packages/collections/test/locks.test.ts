@@ -1,5 +1,5 @@
 import type { SessionId } from 'decoraft/internal/protocol';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { beforeEach, describe, expect, it } from 'vitest';
 import type { LockResponse } from '../src/locks/locks.machine.js';
 import { Locks } from '../src/index.js';
@@ -156,8 +156,8 @@ const actions: fc.Arbitrary<Deed[]> = fc.array(
 it(
   'locks behave like plain lists of holders and waiters, and tokens only increase',
   { tags: 'sampled' },
-  () => {
-    fc.assert(
+  async () => {
+    await fc.assert(
       fc.property(actions, (script) => {
         log = new MachineLog(() => new Locks());
         const people = Array.from({ length: PEOPLE }, arrive);

@@ -77,7 +77,7 @@ it('serves the newest page of the active release on all servers, whatever their 
   await startServer('shop', build('corrected', 1));
   const restarted = await startServer('shop', firstFolder);
   expect(await restarted.read()).toBe('corrected');
-  await expect.poll(next.read, { timeout: 10_000 }).toBe('corrected');
+  await expect.poll(() => next.read(), { timeout: 10_000 }).toBe('corrected');
 });
 
 it('serves the routes of the page, and lets browsers cache its files', async () => {

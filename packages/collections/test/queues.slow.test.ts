@@ -1,5 +1,5 @@
 import type { SessionId } from 'decoraft/internal/protocol';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { Queues } from '../src/index.js';
 import type { Delivered, Enqueued, QueueCounts, ReceiveResponse } from '../src/queue/queue-state.js';
@@ -234,8 +234,8 @@ const actions = fc.array(
 it(
   'a queue behaves like plain lists: no item is lost, and old receipts are rejected',
   { tags: 'sampled' },
-  () => {
-    fc.assert(
+  async () => {
+    await fc.assert(
       fc.property(actions, (script) => {
         log = new MachineLog(() => new Queues());
         const people = Array.from({ length: PEOPLE }, arrive);

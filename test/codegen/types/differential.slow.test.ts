@@ -3,7 +3,7 @@
  * exceptions. `DECORAFT_TEST_SCALE=25` draws 5,000 types.
  */
 import { isPlainObject } from 'decoraft/internal/protocol';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { isDeepStrictEqual } from 'node:util';
 import { expect, test } from 'vitest';
 import { seeds } from '../../support/seeds.js';
@@ -49,10 +49,11 @@ test.each(seeds(1))(
 
 async function run(seed: number): Promise<readonly Case[]> {
   const project = new MachineProject();
-  const types = fc.sample(drawTypes(3), { seed, numRuns: TYPES, unbiased: true });
-  const trials = types.flatMap(({ values }, at) =>
-    fc.sample(values, { seed: seed + at, numRuns: VALUES, unbiased: true }).map((value) => ({ at, value })),
+  const types = await fc.sample(fc.noBias(drawTypes(3)), { seed, numRuns: TYPES });
+  const samples = await Promise.all(
+    types.map(({ values }, at) => fc.sample(fc.noBias(values), { seed: seed + at, numRuns: VALUES })),
   );
+  const trials = samples.flatMap((values, at) => values.map((value) => ({ at, value })));
   const warned = generateMachine(
     project,
     types.map(({ text }) => text),

@@ -1,6 +1,6 @@
 /** Draws types as source text, each with values that fit or nearly fit. Only the compiler says which do. */
 import { isPlainObject } from 'decoraft/internal/protocol';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 export interface DrawnType {
   readonly text: string;

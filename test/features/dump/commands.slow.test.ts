@@ -53,7 +53,7 @@ const start = (create: Parameters<typeof startCluster>[0] = createCode) => start
 it('brings random values of every type into an empty cluster', async () => {
   const first = await start();
   const keys = Array.from({ length: 100 }, (_, at) => `s${at}`);
-  const samples = fc.sample(GOODS, { numRuns: 200, seed: 1 });
+  const samples = await fc.sample(GOODS, { numRuns: 200, seed: 1 });
   await Promise.all(
     samples.map((goods, at) =>
       call(first.client, 'shelves', keys[at % 100]).run('put', goods, new Secret('hush-hush')),
@@ -140,7 +140,7 @@ it('leaves out of an import what the cluster has erased since the dump', async (
   }));
   workspace.write('shelves.csv', '_key,_owner,name\nkept,bob,A\nerased,bob,B\ndestroyed,ada,C\n');
   await decoraft('import shelves.csv');
-  const [goods] = fc.sample(GOODS, { numRuns: 1, seed: 1 });
+  const [goods] = await fc.sample(GOODS, { numRuns: 1, seed: 1 });
   for (const key of ['kept', 'erased', 'destroyed']) await call(client, 'shelves', key).run('put', goods);
   await decoraft('dump shelves --to old');
   await decoraft('dump shelves_goods --to rows');

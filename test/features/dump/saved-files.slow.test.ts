@@ -170,7 +170,7 @@ it('imports each text that it has printed as CSV, and prints none as a formula',
   );
   // DuckDB's library drops a byte order mark at the start of each text that it returns.
   const texts = fc.string({ unit, maxLength: 6 }).filter((text) => !text.startsWith('\uFEFF'));
-  const titles = fc.sample(texts, { numRuns: scaled(500), seed: SEED });
+  const titles = await fc.sample(texts, { numRuns: scaled(500), seed: SEED });
   const rows = titles.map((title, at) => ({ _key: `@${at}`, title }));
   workspace.write('songs.jsonl', rows.map((row) => JSON.stringify(row)).join('\n'));
   await start();

@@ -39,7 +39,7 @@ async function startHealthy(ids: readonly string[], options: Partial<NodeOptions
   vi.stubEnv('DECORAFT_ADDRESSES', peers['a']);
   const groups = options.groups ? '1 placed group.*' : '';
   await expect
-    .poll(readStatus, PATIENT)
+    .poll(() => readStatus(), PATIENT)
     .toMatch(new RegExp(`^0: .*${groups}\nHealthy: all nodes follow .\\.$`, 's'));
   return nodes;
 }
@@ -64,7 +64,7 @@ it.each(['a', 'ab'])(
   'a sound cluster of the nodes "%s" is healthy, although it has no spare',
   async (ids) => {
     await startHealthy(ids.split(''), PLACED);
-    await expect.poll(readStatus, PATIENT).toMatch(/^0: .*cannot survive a failure.*\nHealthy/s);
+    await expect.poll(() => readStatus(), PATIENT).toMatch(/^0: .*cannot survive a failure.*\nHealthy/s);
     await expect
       .poll(() => readStatus('--json'), PATIENT)
       .toMatch(/^0: {"healthy":true,"problems":\[].*"failureTolerance":0/);
@@ -116,5 +116,7 @@ describe("a token without the admin's role", () => {
 it('the status does not wait for a leader to list the placed groups', async () => {
   const [, b] = await startHealthy(['a', 'b'], PLACED);
   await b!.close();
-  await expect.poll(readStatus, PATIENT).toMatch(/^1: .*\[no-leader].*only a leader lists them.*\nOutage/s);
+  await expect
+    .poll(() => readStatus(), PATIENT)
+    .toMatch(/^1: .*\[no-leader].*only a leader lists them.*\nOutage/s);
 });

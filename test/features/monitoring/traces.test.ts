@@ -1,6 +1,8 @@
 import { noopLogger } from 'decoraft/internal/base';
 import { context, propagation, SpanKind, trace } from '@opentelemetry/api';
-import { InMemorySpanExporter, NodeTracerProvider, SimpleSpanProcessor } from '@opentelemetry/sdk-trace-node';
+import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-hooks';
+import { W3CTraceContextPropagator } from '@opentelemetry/core';
+import { InMemorySpanExporter, SimpleSpanProcessor, TracerProvider } from '@opentelemetry/sdk-trace';
 import { connect } from 'decoraft/client';
 import { traceCalls, traceRequests } from 'decoraft/opentelemetry';
 import { createFunctionService, startNode } from 'decoraft/server';
@@ -11,7 +13,11 @@ import { freePeers } from '../../support/node-process.js';
 
 it('traces continue from concurrent callers to the node, and into service methods', async () => {
   const exporter = new InMemorySpanExporter();
-  new NodeTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] }).register();
+  trace.setGlobalTracerProvider(
+    new TracerProvider({ spanProcessors: [new SimpleSpanProcessor({ exporter })] }),
+  );
+  context.setGlobalContextManager(new AsyncLocalStorageContextManager().enable());
+  propagation.setGlobalPropagator(new W3CTraceContextPropagator());
   onTestFinished(() => {
     for (const api of [trace, context, propagation]) api.disable();
   });

@@ -1,5 +1,5 @@
 /** Random top-level statements over objects, functions and arrays give the same in a release as in Node.js. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it, onTestFinished } from 'vitest';
 import { scaled, SEED } from '../../support/seeds.js';
 import { Comparison, type Program } from './compare.js';
@@ -103,7 +103,7 @@ function toProgram({ calls, top }: { top: readonly Step[]; calls: readonly Step[
 }
 
 it('gives each call what Node.js gives', { tags: 'sampled', timeout: 1_200_000 }, async () => {
-  const programs = fc.sample(steps, { numRuns: scaled(300), seed: SEED }).map(toProgram);
+  const programs = (await fc.sample(steps, { numRuns: scaled(300), seed: SEED })).map(toProgram);
   const comparison = new Comparison(programs);
   onTestFinished(() => comparison.remove());
   for (const program of programs) {

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import type { BarrierResponse, BarrierNotice, BarrierState } from '../../src/barriers/barriers.machine.js';
 import { Barriers } from '../../src/index.js';
@@ -232,8 +232,8 @@ class Pair {
 it(
   'barriers behave like a single list of parties, and generations only increase',
   { tags: 'sampled' },
-  () => {
-    fc.assert(
+  async () => {
+    await fc.assert(
       fc.property(fc.array(anyStep, { maxLength: 60 }), (steps) => {
         const pair = new Pair();
         for (const step of steps) pair.take(step);

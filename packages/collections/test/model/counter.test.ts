@@ -1,7 +1,7 @@
 import type { SessionId } from 'decoraft/internal/protocol';
 import { simulateWith } from 'decoraft/internal/testing';
 import { linearizable, sequentialModel } from 'decoraft/testing';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { CounterClient } from '../../src/client.js';
 import { Counter } from '../../src/index.js';
@@ -54,8 +54,8 @@ describe('a counter', () => {
   it(
     'counts exactly, rejects results beyond safe integers, and publishes every change',
     { tags: 'slow' },
-    () => {
-      fc.assert(
+    async () => {
+      await fc.assert(
         fc.property(fc.array(anyInput, { maxLength: 60 }), fc.nat(60), (inputs, joinAt) => {
           const log = new MachineLog(() => new Counter());
           const session = log.open();

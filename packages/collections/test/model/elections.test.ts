@@ -1,5 +1,5 @@
 import type { SubscriptionId } from 'decoraft/internal/protocol';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import type { CampaignResponse, Election, LeaderChange } from '../../src/elections/elections.machine.js';
 import { Elections } from '../../src/index.js';
@@ -266,12 +266,16 @@ function leaderFrom({ member, sinceMs, term, value: said }: Candidate): object {
   return { term, value: said, session: member.session, sinceMs };
 }
 
-it('elections behave like a single list of candidates, and terms only increase', { tags: 'sampled' }, () => {
-  fc.assert(
-    fc.property(fc.array(anyStep, { maxLength: 60 }), (steps) => {
-      const pair = new Pair();
-      for (const step of steps) pair.take(step);
-    }),
-    { numRuns: scaled(150) },
-  );
-});
+it(
+  'elections behave like a single list of candidates, and terms only increase',
+  { tags: 'sampled' },
+  async () => {
+    await fc.assert(
+      fc.property(fc.array(anyStep, { maxLength: 60 }), (steps) => {
+        const pair = new Pair();
+        for (const step of steps) pair.take(step);
+      }),
+      { numRuns: scaled(150) },
+    );
+  },
+);

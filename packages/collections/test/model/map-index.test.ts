@@ -1,13 +1,13 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { SortedKeys } from '../../src/support/sorted-keys.js';
 
 const inOrder = (keys: Iterable<string>): string[] =>
   Array.from(keys).toSorted((left, right) => (left < right ? -1 : 1));
 
-it('keys are iterated in order from any start, like a sorted array', () => {
+it('keys are iterated in order from any start, like a sorted array', async () => {
   const anyKey = fc.integer({ min: 0, max: 4_000 }).map(String);
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.uniqueArray(anyKey, { maxLength: 2_500, size: 'max' }),
       fc.array(fc.tuple(fc.boolean(), anyKey), { maxLength: 2_000, size: 'max' }),

@@ -1,5 +1,5 @@
 import type { SessionId, SubscriptionId } from 'decoraft/internal/protocol';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { type MapChange, type MapPage, ReplicatedMap, type SetOptions } from '../../src/index.js';
 import { anyData } from '../support/any-data.js';
@@ -264,8 +264,8 @@ describe('a replicated map', () => {
   it(
     'behaves like a plain map, with expiry, sessions, pages, watches and restores',
     { tags: 'sampled' },
-    () => {
-      fc.assert(
+    async () => {
+      await fc.assert(
         fc.property(fc.array(anyStep, { maxLength: 60 }), (steps) => {
           const pair = new Pair();
           for (const step of steps) pair.take(step);

@@ -1,7 +1,7 @@
 import { canonicalKey } from 'decoraft';
 import { simulateWith } from 'decoraft/internal/testing';
 import { linearizable, sequentialModel } from 'decoraft/testing';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { ReplicatedSetClient } from '../../src/client.js';
 import { type Data, ReplicatedSet, type ValuePage } from '../../src/index.js';
@@ -29,8 +29,8 @@ function collectAll(log: MachineLog, limit: number): readonly Data[] {
 }
 
 describe('a replicated set', () => {
-  it('behaves like a map by canonical keys, including events and pages', { tags: 'slow' }, () => {
-    fc.assert(
+  it('behaves like a map by canonical keys, including events and pages', { tags: 'slow' }, async () => {
+    await fc.assert(
       fc.property(fc.array(anyStep, { maxLength: 60 }), (steps) => {
         const log = new MachineLog(() => new ReplicatedSet());
         const session = log.open();

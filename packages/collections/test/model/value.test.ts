@@ -1,7 +1,7 @@
 import { canonicalKey } from 'decoraft';
 import { simulateWith } from 'decoraft/internal/testing';
 import { linearizable, sequentialModel } from 'decoraft/testing';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { ValueClient } from '../../src/client.js';
 import { type Data, Value } from '../../src/index.js';
@@ -53,8 +53,8 @@ const anyInput: fc.Arbitrary<Input> = fc.oneof(
 );
 
 describe('a value', () => {
-  it('stores any data, and compares it by content or version', { tags: 'slow' }, () => {
-    fc.assert(
+  it('stores any data, and compares it by content or version', { tags: 'slow' }, async () => {
+    await fc.assert(
       fc.property(fc.array(anyInput, { maxLength: 40 }), fc.nat(40), (inputs, joinAt) => {
         const log = new MachineLog(() => new Value());
         const session = log.open();

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { Data } from '../../src/index.js';
 
 /** Small data of all kinds, often equal. */

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { ActiveReplica } from '../../../../test/support/active-replica.js';
 import { scaled, SEED } from '../../../../test/support/seeds.js';
@@ -80,7 +80,7 @@ const anyOwnProposal = fc.oneof(
 it(
   'any decodable proposals, even those that a leader would refuse, leave a snapshot that restores to the same hash',
   { tags: 'sampled', timeout: scaled(180_000) },
-  () => {
+  async () => {
     const steps = fc.array(anyOwnProposal, { maxLength: 3 });
     const property = fc.property(
       fc.nat(),
@@ -108,6 +108,6 @@ it(
         expect(restored.stateHash()).toBe(replica.stateHash());
       },
     );
-    fc.assert(property, { numRuns: scaled(1_000), seed: SEED });
+    await fc.assert(property, { numRuns: scaled(1_000), seed: SEED });
   },
 );

@@ -352,7 +352,7 @@ it.each([true, false])(
           [far, near],
         ] as const)
           from
-            .on('data', (chunk) => recorded.push(chunk))
+            .on('data', (chunk: Buffer) => recorded.push(chunk))
             .on('error', () => to.destroy())
             .pipe(to);
       });

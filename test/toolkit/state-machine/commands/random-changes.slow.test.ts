@@ -1,5 +1,5 @@
 import { getDataKind } from 'decoraft/internal/base';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { findReachable } from '../../../../packages/decoraft/src/toolkit/state-machine/fields/object-graph.js';
 import { scaled } from '../../../support/seeds.js';
@@ -81,7 +81,7 @@ function runPlainly(commands: readonly (readonly Action[])[]): readonly unknown[
   return [kept, rows.get('a'), rows.get('b')].map(describeGraph);
 }
 
-it('fields and rows equal those of plain JavaScript, or the command fails', { tags: 'sampled' }, () => {
+it('fields and rows equal those of plain JavaScript, or the command fails', { tags: 'sampled' }, async () => {
   const counts = { succeeded: 0, refused: 0 };
   const property = fc.property(fc.array(command, { minLength: 5, maxLength: 8 }), (commands) => {
     const log = createExactLog();
@@ -106,7 +106,7 @@ it('fields and rows equal those of plain JavaScript, or the command fails', { ta
       expect(state).toEqual(runPlainly(committed));
     }
   });
-  fc.assert(property, { numRuns: scaled(150) });
+  await fc.assert(property, { numRuns: scaled(150) });
   expect(counts.refused).toBeGreaterThan(0);
   expect(counts.succeeded).toBeGreaterThan(counts.refused);
 });

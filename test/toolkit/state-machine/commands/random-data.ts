@@ -1,5 +1,5 @@
 /** Random values of all kinds that Decoraft stores and sends. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 const text = fc.oneof(
   fc.constantFrom('\ud83d', '"\\\udc00', '__proto__', 'constructor', 'hasOwnProperty', 'toJSON', 'then', '7'),

@@ -1,7 +1,7 @@
 import type { Operation } from 'decoraft/internal/protocol';
 import { connect } from 'decoraft/client';
 import { startNode } from 'decoraft/server';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { inspect, isDeepStrictEqual } from 'node:util';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { freePeers } from '../../../support/node-process.js';
@@ -78,7 +78,7 @@ function argumentsFor({ machine, operation }: Pair): fc.Arbitrary<unknown[]> {
   return getArgumentsArbitrary(operation, machine.table.types);
 }
 
-function sample<Value>(arbitrary: fc.Arbitrary<Value>, count: number): readonly Value[] {
+function sample<Value>(arbitrary: fc.Arbitrary<Value>, count: number): Promise<readonly Value[]> {
   return fc.sample(arbitrary, { numRuns: count, seed: SEED });
 }
 
@@ -86,7 +86,7 @@ function sample<Value>(arbitrary: fc.Arbitrary<Value>, count: number): readonly 
 async function call(pair: Pair): Promise<number> {
   const { machine, echo, client, operation } = pair;
   const results = getArbitrary(operation.result, machine.table.types);
-  for (const [args, result] of sample(fc.tuple(argumentsFor(pair), results), CALLS)) {
+  for (const [args, result] of await sample(fc.tuple(argumentsFor(pair), results), CALLS)) {
     echo.nextResult = result;
     const answer = await client[operation.name]?.(...args);
     compare(pair, 'arguments', withoutEnd(args), withoutEnd(echo.lastArguments ?? []));
@@ -99,7 +99,7 @@ async function call(pair: Pair): Promise<number> {
 async function listen(pair: Pair): Promise<number> {
   const { machine, echo, client, operation, publish } = pair;
   const values = getArbitrary(operation.result, machine.table.types);
-  for (const [args, value] of sample(fc.tuple(argumentsFor(pair), values), CALLS)) {
+  for (const [args, value] of await sample(fc.tuple(argumentsFor(pair), values), CALLS)) {
     const [received, stop] = await new Promise<readonly [unknown, () => Promise<void>]>((resolve, reject) => {
       const subscribed = client[operation.name]?.(...args, (event: unknown) => {
         subscribed?.then((unsubscribe) => resolve([event, unsubscribe as () => Promise<void>]), reject);
@@ -116,10 +116,10 @@ async function listen(pair: Pair): Promise<number> {
 /** An invalid value is rejected anywhere in the arguments. */
 async function callWrong(pair: Pair): Promise<number> {
   const { machine, echo, client, operation } = pair;
-  const [randomness] = sample(fc.infiniteStream(fc.nat()), 1);
+  const [randomness] = await sample(fc.iterator(fc.nat(), { minLength: Infinity }), 1);
   const pick = (below: number): number => (below === 0 ? 0 : Number(randomness?.next().value) % below);
   let count = 0;
-  for (const args of sample(argumentsFor(pair), INVALID_CALLS)) {
+  for (const args of await sample(argumentsFor(pair), INVALID_CALLS)) {
     const at = pick(args.length);
     const schema = operation.parameters[at]?.schema ?? operation.rest?.schema;
     const wrong =

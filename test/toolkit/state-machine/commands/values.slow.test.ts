@@ -14,7 +14,7 @@ import {
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
 import { entities } from 'decoraft/server';
 import { testMachine } from 'decoraft/testing';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { deepStrictEqual } from 'node:assert';
 import { CacheBudget } from 'decoraft/internal/state-machine';
 import { describe, expect, it } from 'vitest';
@@ -95,7 +95,7 @@ for (const type of [Box, Checkpointed, Direct]) defineOperations(type, TABLE);
 const nest = (levels: number, value: unknown): unknown => (levels === 0 ? value : [nest(levels - 1, value)]);
 
 describe('a value that one stage accepts', () => {
-  it('passes all later stages unchanged', { tags: 'sampled' }, () => {
+  it('passes all later stages unchanged', { tags: 'sampled' }, async () => {
     emptyCaches();
     const deepest = leaf.map((value) => nest(63, value));
     const property = fc.property(fc.oneof(anyData, anyData, deepest), (value) => {
@@ -111,7 +111,7 @@ describe('a value that one stage accepts', () => {
       JSON.parse(toJson(result));
       expect(canonicalKey(parseCanonicalKey(canonicalKey(result)))).toBe(canonicalKey(result));
     });
-    fc.assert(property, { numRuns: scaled(150) });
+    await fc.assert(property, { numRuns: scaled(150) });
   });
 
   it('is sent as it is at that moment, with the values of its getters', () => {

@@ -1,6 +1,6 @@
 import type { StateMachine } from 'decoraft';
 import { entities } from 'decoraft/server';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { MachineLog, Refused } from '../../../../packages/collections/test/support/machine-log.js';
 import { scaled } from '../../../support/seeds.js';
@@ -25,31 +25,35 @@ const step = fc.oneof(
   fc.tuple(fc.constantFrom('pass', 'end', 'join')),
 );
 
-it('replicas agree, whichever entities sleep, and open snapshots do not change', { tags: 'sampled' }, () => {
-  fc.assert(
-    fc.property(fc.array(step, { maxLength: 60, size: 'max' }), (steps) => {
-      const log = createLog(Room);
-      let session = log.open();
-      for (const [name, ...args] of steps) {
-        try {
-          if (name === 'pass') log.pass(10);
-          else if (name === 'join') log.join();
-          else if (name === 'describe') log.query(name, ...args);
-          else if (name !== 'end') log.command(session, name, ...args);
-          else {
-            log.end(session);
-            session = log.open();
+it(
+  'replicas agree, whichever entities sleep, and open snapshots do not change',
+  { tags: 'sampled' },
+  async () => {
+    await fc.assert(
+      fc.property(fc.array(step, { maxLength: 60, size: 'max' }), (steps) => {
+        const log = createLog(Room);
+        let session = log.open();
+        for (const [name, ...args] of steps) {
+          try {
+            if (name === 'pass') log.pass(10);
+            else if (name === 'join') log.join();
+            else if (name === 'describe') log.query(name, ...args);
+            else if (name !== 'end') log.command(session, name, ...args);
+            else {
+              log.end(session);
+              session = log.open();
+            }
+          } catch (thrown) {
+            if (!(thrown instanceof Refused && thrown.code === 'CommandRejected')) throw thrown;
           }
-        } catch (thrown) {
-          if (!(thrown instanceof Refused && thrown.code === 'CommandRejected')) throw thrown;
         }
-      }
-      log.takeNotifications();
-      log.assertAgreement();
-    }),
-    { numRuns: scaled(60) },
-  );
-});
+        log.takeNotifications();
+        log.assertAgreement();
+      }),
+      { numRuns: scaled(60) },
+    );
+  },
+);
 
 it('an entry pauses between the timers of entities, and between those that an ended session has entered', () => {
   const log = createLog(Room);

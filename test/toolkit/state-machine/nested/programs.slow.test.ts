@@ -9,7 +9,7 @@ import {
 } from 'decoraft/internal/base';
 import { CacheBudget, type Replica } from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { scriptCalls } from '../../../support/interrupt.js';
 import { seeds } from '../../../support/seeds.js';
@@ -86,7 +86,7 @@ function createCells(cacheBytes?: number, options = {}): Replica {
   return createReplica(machines, { cache: new CacheBudget(cacheBytes), ...options });
 }
 
-it('random nested programs match a model on all replicas', { tags: 'sampled' }, () => {
+it('random nested programs match a model on all replicas', { tags: 'sampled' }, async () => {
   let stopCount = 0;
   const failures = new Set<string>();
   for (const seed of seeds(20)) {
@@ -96,7 +96,7 @@ it('random nested programs match a model on all replicas', { tags: 'sampled' }, 
     const viewed = createCells();
     const log = new SharedLog([plain, createCells(0), restored, stopped, viewed]);
     const model = new Model();
-    const programs = fc.sample(fc.record({ ...address, steps: drawSteps(3) }), {
+    const programs = await fc.sample(fc.record({ ...address, steps: drawSteps(3) }), {
       seed,
       numRuns: PROGRAMS_PER_SEED,
     });

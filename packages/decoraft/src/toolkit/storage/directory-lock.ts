@@ -102,8 +102,7 @@ async function readHolder(file: FileHandle): Promise<string> {
  * Returns `undefined` if another process holds a lock.
  */
 async function tryLock({ fd }: FileHandle, mode: LockMode, isNested = false): Promise<Locks | undefined> {
-  // The version is pinned: loading 1.6.0 crashes Node.js 20. Deno lacks a symbol, and exits at the first
-  // call.
+  // Deno lacks a symbol of the library, and exits at the first call.
   const library = process.versions['deno']
     ? undefined
     : await import('fs-native-extensions').catch(() => undefined);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { scaled } from '../../../../../test/support/seeds.js';
 import type {
@@ -229,8 +229,8 @@ function subscribeToAll(log: RegistryLog): readonly SubscriptionId[] {
 it(
   'random commands lead to the same state as the model, and so do the changes sent to observers',
   { tags: 'sampled' },
-  () => {
-    fc.assert(
+  async () => {
+    await fc.assert(
       fc.property(fc.array(anyStep, { maxLength: 40 }), (steps) => {
         const [log, model, follower] = [new RegistryLog(), new Model(), createState()];
         const all = log.subscribe('onChanges');

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { scaled } from '../../../../../test/support/seeds.js';
 import {
@@ -47,8 +47,8 @@ const countReady = (input: MemberChangeInput): number =>
 const countFailed = (input: MemberChangeInput): number => listVoters(input).length - countReady(input);
 
 describe('the next change of a group', () => {
-  it('never endangers a majority, whatever the target is', { tags: 'sampled' }, () => {
-    fc.assert(
+  it('never endangers a majority, whatever the target is', { tags: 'sampled' }, async () => {
+    await fc.assert(
       fc.property(anyInput, (before) => {
         const change = findNextChange(before);
         const after = apply(before, change);
@@ -68,8 +68,8 @@ describe('the next change of a group', () => {
     );
   });
 
-  it('reaches the target once its nodes are ready, also if all others have failed but a majority', () => {
-    fc.assert(
+  it('reaches the target once its nodes are ready, also if all others have failed but a majority', async () => {
+    await fc.assert(
       fc.property(anyInput, (start) => {
         const { members, target } = start;
         const votes = (id: string) => members.some((member) => member.id === id && member.isVoter);

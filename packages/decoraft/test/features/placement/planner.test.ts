@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { scaled } from '../../../../../test/support/seeds.js';
 import {
@@ -85,8 +85,8 @@ describe('the planner', () => {
   it(
     'ends from any state, one node of a group at a time, and only fills nodes that are up',
     { tags: 'sampled' },
-    () => {
-      fc.assert(
+    async () => {
+      await fc.assert(
         fc.property(anyNodes, anyGroups, fc.constantFrom(3, 5), (nodes, groups, replicas) => {
           converge(nodes, [...groups, createGroup('new')], replicas);
         }),
@@ -95,8 +95,8 @@ describe('the planner', () => {
     },
   );
 
-  it('leaves replicas and leaders of healthy nodes within one of each other', () => {
-    fc.assert(
+  it('leaves replicas and leaders of healthy nodes within one of each other', async () => {
+    await fc.assert(
       fc.property(anyGroups, (start) => {
         const { groups } = converge(createNodes(IDS.join('')), start);
         expect(
@@ -110,8 +110,8 @@ describe('the planner', () => {
     );
   });
 
-  it('empties dead and draining nodes, except for groups without a majority', () => {
-    fc.assert(
+  it('empties dead and draining nodes, except for groups without a majority', async () => {
+    await fc.assert(
       fc.property(anyNodes, anyGroups, (nodes, start) => {
         const find = (id: string) => nodes.find((node) => node.id === id)!;
         fc.pre(nodes.filter(({ isDraining, state }) => state === 'up' && !isDraining).length >= 3);
@@ -129,9 +129,9 @@ describe('the planner', () => {
   it(
     'puts the replicas of a group into different zones, also if that fills a node',
     { tags: 'sampled' },
-    () => {
+    async () => {
       const nodes = IDS.map((id, at) => createNode(id, { zone: 'xxxxxyyz'.charAt(at) }));
-      fc.assert(
+      await fc.assert(
         fc.property(anyGroups, (start) => {
           for (const group of converge(nodes, [...start, createGroup('new')]).groups)
             expect(group.nodes.map((id) => 'xxxxxyyz'.charAt(IDS.indexOf(id))).toSorted()).toEqual([
@@ -239,8 +239,8 @@ describe('the voters of main', () => {
     expect(chooseVoters([...nodes, createNode('d')], ['b', 'c'])).toEqual(['b', 'c', 'd']);
   });
 
-  it('are three or five, usable if possible, and stay once they are chosen', () => {
-    fc.assert(
+  it('are three or five, usable if possible, and stay once they are chosen', async () => {
+    await fc.assert(
       fc.property(anyNodes, fc.shuffledSubarray(IDS, { minLength: 3 }), (nodes, before) => {
         const voters = chooseVoters(nodes, before);
         const open = nodes.filter(({ isDraining, state }) => state === 'up' && !isDraining);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { scaled } from '../../../../../test/support/seeds.js';
 import { stableHash } from '../../../src/toolkit/base/index.js';
@@ -56,8 +56,8 @@ function naiveOwner(all: readonly RingMember[], key: string): string | undefined
 }
 
 describe('the owner of a key', () => {
-  it('matches the reference implementation, for any members in any order', () => {
-    fc.assert(
+  it('matches the reference implementation, for any members in any order', async () => {
+    await fc.assert(
       fc.property(members, fc.array(text, { minLength: 1, maxLength: 20 }), (all, keys) => {
         const rings = [new HashRing(all), new HashRing(all.toReversed())];
         for (const key of keys) {
@@ -84,8 +84,8 @@ describe('the owner of a key', () => {
     `);
   });
 
-  it('depends on the ratios of weights alone', () => {
-    fc.assert(
+  it('depends on the ratios of weights alone', async () => {
+    await fc.assert(
       fc.property(members, text, fc.constantFrom(2, 1024, 0.25), (all, key, factor) => {
         const multiplied = all.map(({ id, weight }) => ({ id, weight: weight * factor }));
         expect(new HashRing(multiplied).ownerOf(key)).toBe(new HashRing(all).ownerOf(key));
@@ -101,8 +101,8 @@ describe('the owner of a key', () => {
 });
 
 describe('the owners of copies', () => {
-  it('are distinct, and each would own the key without its predecessors', () => {
-    fc.assert(
+  it('are distinct, and each would own the key without its predecessors', async () => {
+    await fc.assert(
       fc.property(members, text, fc.nat({ max: 12 }), (all, key, count) => {
         const owners = new HashRing(all).ownersOf(key, count);
         let left = all;

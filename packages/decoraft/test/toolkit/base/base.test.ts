@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { hash32, sleep, seededRandom, stableHash, VirtualClock } from '../../../src/toolkit/base/index.js';
 
@@ -11,7 +11,7 @@ describe('stable ids', () => {
     expect(stableHash(name)).toBe(id);
   });
 
-  it('are computed from the UTF-8 bytes of any text', () => {
+  it('are computed from the UTF-8 bytes of any text', async () => {
     const naive = (name: string): number => {
       let hash = hash32(new TextEncoder().encode(name));
       hash = Math.imul(hash ^ (hash >>> 16), 0x85ebca6b);
@@ -19,7 +19,7 @@ describe('stable ids', () => {
       return (hash ^ (hash >>> 16)) >>> 0;
     };
     const names = fc.oneof(fc.string(), fc.string({ unit: 'binary' }));
-    fc.assert(fc.property(names, (name) => stableHash(name) === naive(name)));
+    await fc.assert(fc.property(names, (name) => stableHash(name) === naive(name)));
   });
 });
 

@@ -1,15 +1,15 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { ByteReader, ByteWriter, MalformedBytes } from '../../../src/toolkit/base/index.js';
 
 const u53 = fc.integer({ min: 0, max: Number.MAX_SAFE_INTEGER });
 
 describe('bytes', () => {
-  it('every field is read back as it was written, wherever the buffer grows', () => {
+  it('every field is read back as it was written, wherever the buffer grows', async () => {
     const fields = fc.array(
       fc.tuple(fc.nat(255), fc.nat(0xffff), fc.nat(0xffff_ffff), u53, fc.double(), fc.string()),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fields, fc.nat(40), (rows, capacity) => {
         const writer = new ByteWriter(capacity);
         for (const [a, b, c, d, e, f] of rows) writer.u8(a).u16(b).u32(c).u53(d).f64(e).text(f);

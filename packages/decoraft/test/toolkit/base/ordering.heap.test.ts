@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { Heap } from '../../../src/toolkit/base/index.js';
 
@@ -13,8 +13,8 @@ const step: fc.Arbitrary<Step> = fc.oneof(
   { weight: 1, arbitrary: fc.record({ kind: fc.constant('keep'), modulus: fc.integer({ min: 2, max: 5 }) }) },
 );
 
-it('behaves like a sorted list under random insertions and removals', () => {
-  fc.assert(
+it('behaves like a sorted list under random insertions and removals', async () => {
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 200 }), (steps) => {
       const heap = new Heap<{ readonly rank: number; readonly number: number }>(
         (left, right) => left.rank < right.rank || (left.rank === right.rank && left.number < right.number),

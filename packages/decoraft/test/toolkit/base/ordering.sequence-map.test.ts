@@ -1,10 +1,10 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { SequenceMap } from '../../../src/toolkit/base/index.js';
 
-it('a SequenceMap behaves like a Map with sorted keys', { tags: 'slow' }, () => {
+it('a SequenceMap behaves like a Map with sorted keys', { tags: 'slow' }, async () => {
   const steps = fc.array(fc.tuple(fc.boolean(), fc.nat(12)), { minLength: 60 });
-  fc.assert(
+  await fc.assert(
     fc.property(steps, (changes) => {
       const [map, model] = [new SequenceMap<object>(), new Map<number, object>()];
       for (const [step, [isAdded, key]] of changes.entries()) {

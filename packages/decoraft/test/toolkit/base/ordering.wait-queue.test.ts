@@ -1,11 +1,11 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { WaitQueue, type WaitQueueEntry } from '../../../src/toolkit/base/index.js';
 
 describe('a wait queue', () => {
-  it('has the same first item as a list after any removals', () => {
+  it('has the same first item as a list after any removals', async () => {
     const step = fc.oneof(fc.constant('join' as const), fc.nat());
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
         const line = new WaitQueue<number>();
         const all: WaitQueueEntry<number>[] = [];

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { type ClockRelation, type VectorClock, vectorClock } from '../../../src/toolkit/base/index.js';
 
@@ -27,8 +27,8 @@ function naiveCompare(one: VectorClock, other: VectorClock): ClockRelation {
 const same = (one: VectorClock, other: VectorClock): void => expect(encode(one)).toEqual(encode(other));
 
 describe('a vector clock', () => {
-  it('merges commutatively, associatively and idempotently', () => {
-    fc.assert(
+  it('merges commutatively, associatively and idempotently', async () => {
+    await fc.assert(
       fc.property(clocks, clocks, clocks, (one, two, three) => {
         same(merge(one, two), merge(two, one));
         same(merge(merge(one, two), three), merge(one, merge(two, three)));
@@ -38,8 +38,8 @@ describe('a vector clock', () => {
     );
   });
 
-  it('merges and compares like the set of events in its history', () => {
-    fc.assert(
+  it('merges and compares like the set of events in its history', async () => {
+    await fc.assert(
       fc.property(clocks, clocks, (one, two) => {
         expect(getHistory(merge(one, two))).toEqual(new Set([...getHistory(one), ...getHistory(two)]));
         expect(compare(one, two)).toBe(naiveCompare(one, two));
@@ -47,9 +47,9 @@ describe('a vector clock', () => {
     );
   });
 
-  it('has exactly one relation to another clock, consistent in both directions', () => {
+  it('has exactly one relation to another clock, consistent in both directions', async () => {
     const seenFromTheOther = { equal: 'equal', before: 'after', after: 'before', concurrent: 'concurrent' };
-    fc.assert(
+    await fc.assert(
       fc.property(clocks, clocks, (one, two) => {
         expect(compare(two, one)).toBe(seenFromTheOther[compare(one, two)]);
         expect(compare(one, merge(one, two))).toMatch(/^(?:equal|before)$/);
@@ -57,8 +57,8 @@ describe('a vector clock', () => {
     );
   });
 
-  it('precedes a copy with one more event of any node', () => {
-    fc.assert(
+  it('precedes a copy with one more event of any node', async () => {
+    await fc.assert(
       fc.property(clocks, fc.constantFrom(...NODES), (clock, node) => {
         const next = increment(clock, node);
         expect(next.get(node)).toBe((clock.get(node) ?? 0) + 1);
@@ -88,8 +88,8 @@ describe('a vector clock', () => {
     expect(vectorClock.zero).not.toBe(vectorClock.zero);
   });
 
-  it('has the same encoding exactly when it is equal, and survives a round trip', () => {
-    fc.assert(
+  it('has the same encoding exactly when it is equal, and survives a round trip', async () => {
+    await fc.assert(
       fc.property(clocks, clocks, (one, two) => {
         const isAlike = JSON.stringify(encode(one)) === JSON.stringify(encode(two));
         expect(isAlike).toBe(compare(one, two) === 'equal');

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { DecoraftError, seededRandom, VirtualClock } from '../../../src/toolkit/base/index.js';
 import { CommandExecutor } from '../../../src/toolkit/client/commands/command-executor.js';
@@ -87,7 +87,7 @@ describe('commands in flight together, whatever the network does', () => {
   it('are applied in call order, exactly once, and match their reported outcomes', async () => {
     const world = { seed: fc.nat(), trouble: fc.constantFrom(0.1, 0.4, 0.8), expires: fc.boolean() };
     await fc.assert(
-      fc.asyncProperty(fc.record(world), async ({ expires, seed, trouble }) => {
+      fc.property(fc.record(world), async ({ expires, seed, trouble }) => {
         prepare(seed);
         const random = seededRandom(seed + 1);
         group.faultRate = trouble;

@@ -1,17 +1,17 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { scaled } from '../../../../../test/support/seeds.js';
 import { createDelta } from '../../../src/toolkit/host/services/delta-writer.js';
 import { applyDelta } from '../../../src/toolkit/protocol/index.js';
 import { encodeValue } from '../../../src/toolkit/rpc/index.js';
 
-it('a delta turns the old bytes into the new ones', { tags: 'sampled' }, () => {
+it('a delta turns the old bytes into the new ones', { tags: 'sampled' }, async () => {
   // Few distinct blocks, so that anchors are found, also in wrong places.
   const blocks = fc.array(fc.tuple(fc.nat(3), fc.nat(200)), { maxLength: 30, size: 'max' });
   const bytes = blocks.map((list) =>
     Uint8Array.from(list.flatMap(([step, length]) => Array.from({ length }, (_, at) => at * step))),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(bytes, bytes, (old, value) => {
       expect(applyDelta(old, createDelta(old, value))).toEqual(value);
     }),

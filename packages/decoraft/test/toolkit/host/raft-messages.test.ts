@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { decodeMessage, encodeMessage } from '../../../src/toolkit/host/index.js';
 import { type Index, type Message, nodeId, type Term } from '../../../src/toolkit/raft/index.js';
@@ -71,8 +71,8 @@ describe('a Raft message on the wire', () => {
     expect(() => decodeMessage(Uint8Array.of(1, 0, 0, 0, 0))).toThrow('version 1, expected 8');
   });
 
-  it('decodes random bytes to a message or a coded error', () => {
-    fc.assert(
+  it('decodes random bytes to a message or a coded error', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 120 }), (bytes) => {
         if (bytes.length > 0) bytes[0] = 2;
         try {

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { scaled } from '../../../../../test/support/seeds.js';
 import { DecoraftError } from '../../../src/toolkit/base/index.js';
@@ -30,8 +30,8 @@ describe('equal values have equal canonical bytes', () => {
     expect(same(left, right)).toBe(true);
   });
 
-  it('whatever the order of keys, at any depth', () => {
-    fc.assert(
+  it('whatever the order of keys, at any depth', async () => {
+    await fc.assert(
       fc.property(fc.dictionary(fc.string(), fc.jsonValue()), (value) => {
         const reversed = Object.fromEntries(Object.entries(value).toReversed());
         return same(value, reversed);
@@ -56,8 +56,8 @@ describe('different values have different canonical bytes', () => {
     expect(same(left, right)).toBe(false);
   });
 
-  it('any two JSON values that differ', () => {
-    fc.assert(
+  it('any two JSON values that differ', async () => {
+    await fc.assert(
       fc.property(fc.jsonValue(), fc.jsonValue(), (left, right) => {
         const normal = (value: unknown): string => JSON.stringify(value, sortKeys);
         return same(left, right) === (normal(left) === normal(right));
@@ -168,14 +168,14 @@ function remade(value: unknown): unknown {
 }
 
 describe('for arbitrary nested values', () => {
-  it('their canonical bytes are equal exactly when they are', { tags: 'sampled' }, () => {
-    fc.assert(
+  it('their canonical bytes are equal exactly when they are', { tags: 'sampled' }, async () => {
+    await fc.assert(
       fc.property(anything, anything, (left, right) => same(left, right) === equal(left, right)),
       { numRuns: scaled(20_000) },
     );
   });
 
-  it('this also holds inside equal structures', () => {
+  it('this also holds inside equal structures', async () => {
     const around = fc.constantFrom<(inner: unknown) => unknown>(
       (inner) => [inner],
       (inner) => ({ a: inner, b: 1 }),
@@ -183,7 +183,7 @@ describe('for arbitrary nested values', () => {
       (inner) => new Map([[{ key: inner }, new Set([inner])]]),
       (inner) => new Set([[inner], 'x']),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(leaf, leaf, around, (left, right, wrap) => {
         return (
           same(wrap(left), wrap(right)) === equal(left, right) || left === undefined || right === undefined
@@ -193,15 +193,15 @@ describe('for arbitrary nested values', () => {
     );
   });
 
-  it('insertion order does not matter', () => {
-    fc.assert(
+  it('insertion order does not matter', async () => {
+    await fc.assert(
       fc.property(anything, (value) => same(value, remade(value))),
       { numRuns: scaled(5_000) },
     );
   });
 
-  it('normalisation forms stay distinct as values, as keys and in sets', () => {
-    fc.assert(
+  it('normalisation forms stay distinct as values, as keys and in sets', async () => {
+    await fc.assert(
       fc.property(
         fc.string({ unit: 'grapheme' }),
         fc.constantFrom('NFC', 'NFD', 'NFKC', 'NFKD'),

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { scaled } from '../../../../../test/support/seeds.js';
 import { seededRandom } from '../../../src/toolkit/base/index.js';
@@ -173,8 +173,8 @@ function isLeaf({ kind }: Schema): boolean {
 it(
   'if no difference is found, every value of the old schema matches the new one',
   { tags: 'sampled' },
-  () => {
-    fc.assert(
+  async () => {
+    await fc.assert(
       fc.property(pairs, fc.integer(), ({ older, newer }, seed) => {
         if (findSchemaDifferences(older, newer).length > 0) return;
         expect(witness(older, newer, seed, 50)).toBeUndefined();
@@ -184,8 +184,8 @@ it(
   },
 );
 
-it('if a difference is found, some value of the old schema does not match the new one', () => {
-  fc.assert(
+it('if a difference is found, some value of the old schema does not match the new one', async () => {
+  await fc.assert(
     fc.property(pairs, fc.integer(), ({ older, newer }, seed) => {
       if (findSchemaDifferences(older, newer).length === 0 || hasChoice(newer.schema)) return;
       expect(witness(older, newer, seed, 3_000)).toBeDefined();
@@ -194,8 +194,8 @@ it('if a difference is found, some value of the old schema does not match the ne
   );
 });
 
-it('schemas with the same canonical text are compatible', () => {
-  fc.assert(
+it('schemas with the same canonical text are compatible', async () => {
+  await fc.assert(
     fc.property(pairs, ({ older, newer }) => {
       if (schemaText(older.schema, older.types) !== schemaText(newer.schema, newer.types)) return;
       expect(findSchemaDifferences(older, newer)).toEqual([]);

@@ -18,9 +18,9 @@ import { scaled } from '../../../../../test/support/seeds.js';
 test(
   'composed codecs agree with the reference on random types, values and forged bytes',
   { tags: 'sampled' },
-  () => {
+  async () => {
     let fitting = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(fc.integer({ min: 0, max: 0xffff_ffff }), (seed) => {
         const random = seededRandom(seed);
         fitting += expectAlike(random, randomOperation(random), 8);

@@ -66,8 +66,8 @@ test('line breaks within a statement do not count', () => {
   expect(parseTable(`\n${lines.join('\n')}\n`)).toEqual(machine);
 });
 
-test('random types mean the same after formatting and parsing', () => {
-  fc.assert(
+test('random types mean the same after formatting and parsing', async () => {
+  await fc.assert(
     fc.property(fc.integer(), (seed) => {
       const { operation, types } = randomOperation(seededRandom(seed));
       const table: OperationTable = {

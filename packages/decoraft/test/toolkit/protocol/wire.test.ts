@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { MalformedBytes } from '../../../src/toolkit/base/index.js';
 import {
@@ -201,8 +201,8 @@ describe('malformed bytes', () => {
 
   it.each(Object.entries(decoders))(
     '%s throws a coded error or returns a value, for any bytes',
-    (_, decode) => {
-      fc.assert(
+    async (_, decode) => {
+      await fc.assert(
         fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
           try {
             decode(bytes);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { DecoraftError } from '../../../src/toolkit/base/index.js';
 import {
@@ -142,8 +142,8 @@ function attempt(configuration: Configuration, change: ConfigurationChange): Con
   }
 }
 
-function forAllSteps(check: (before: Configuration, next: Configuration) => void): void {
-  fc.assert(
+function forAllSteps(check: (before: Configuration, next: Configuration) => void): Promise<void> {
+  return fc.assert(
     fc.property(anyBeginning, anyChanges, (beginning, changes) => {
       let configuration = beginning;
       for (const change of changes) {
@@ -174,8 +174,8 @@ describe('after any sequence of changes', () => {
   const disjoint = (left: readonly NodeId[], right: readonly NodeId[]): boolean =>
     left.every((id) => !right.includes(id));
 
-  test('every configuration keeps the invariants of its lists', { tags: 'slow' }, () => {
-    forAllSteps((_before, { autoLeave, learners, learnersNext, voters, votersOutgoing }) => {
+  test('every configuration keeps the invariants of its lists', { tags: 'slow' }, async () => {
+    await forAllSteps((_before, { autoLeave, learners, learnersNext, voters, votersOutgoing }) => {
       expect(voters.length).toBeGreaterThan(0);
       for (const list of [voters, votersOutgoing, learners, learnersNext]) expect(unique(list)).toBe(true);
       expect(disjoint(voters, learners)).toBe(true);
@@ -186,8 +186,8 @@ describe('after any sequence of changes', () => {
     });
   });
 
-  test('consecutive configurations have no disjoint majorities', () => {
-    forAllSteps((before, next) => {
+  test('consecutive configurations have no disjoint majorities', async () => {
+    await forAllSteps((before, next) => {
       if (before === next) return;
       const later = listQuorums(next);
       const apart = listQuorums(before).find((one) => later.some((other) => disjoint(one, other)));
@@ -195,23 +195,23 @@ describe('after any sequence of changes', () => {
     });
   });
 
-  test('a step that is not joint changes at most one voter', () => {
-    forAllSteps((before, next) => {
+  test('a step that is not joint changes at most one voter', async () => {
+    await forAllSteps((before, next) => {
       if (isJoint(before) || isJoint(next)) return;
       const changed = ids.filter((id) => before.voters.includes(id) !== next.voters.includes(id));
       expect(changed.length).toBeLessThanOrEqual(1);
     });
   });
 
-  test('a joint step keeps the old voters, and leaving it keeps the new ones', () => {
-    forAllSteps((before, next) => {
+  test('a joint step keeps the old voters, and leaving it keeps the new ones', async () => {
+    await forAllSteps((before, next) => {
       if (!isJoint(before) && isJoint(next)) expect(next.votersOutgoing).toEqual(before.voters);
       if (isJoint(before) && !isJoint(next)) expect(next.voters).toEqual(before.voters);
     });
   });
 
-  test('the arguments are not modified', () => {
-    fc.assert(
+  test('the arguments are not modified', async () => {
+    await fc.assert(
       fc.property(anyBeginning, anyChange, (beginning, change) => {
         const copy = structuredClone({ beginning, change });
         attempt(beginning, change);
@@ -232,8 +232,8 @@ function naive(beginning: Configuration, change: ConfigurationChange): Map<NodeI
 }
 
 describe('entering and leaving a joint configuration', () => {
-  test('has the same result as applying the changes one by one', () => {
-    fc.assert(
+  test('has the same result as applying the changes one by one', async () => {
+    await fc.assert(
       fc.property(anyBeginning, anyChange, (beginning, change) => {
         const expected = naive(beginning, change);
         fc.pre(change.changes.length > 0 && [...expected.values()].includes('add-voter'));

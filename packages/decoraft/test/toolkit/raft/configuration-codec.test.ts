@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import {
   type ConfigurationChange,
@@ -46,8 +46,8 @@ describe('an encoded configuration change', () => {
     expect([...encodeConfigurationChange(example)]).toEqual(bytes);
   });
 
-  test('decodes to the original', () => {
-    fc.assert(
+  test('decodes to the original', async () => {
+    await fc.assert(
       fc.property(anyChange, (change) => {
         expect(decodeConfigurationChange(encodeConfigurationChange(change))).toEqual(change);
       }),
@@ -76,16 +76,16 @@ describe('an encoded configuration change', () => {
     expect(getCode(Uint8Array.from(bytes))).toBe('Corrupted');
   });
 
-  test('of random bytes is decoded or rejected as corrupted, nothing else', () => {
-    fc.assert(
+  test('of random bytes is decoded or rejected as corrupted, nothing else', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 40 }), (bytes) => {
         expect(['read', 'Corrupted']).toContain(getCode(bytes));
       }),
     );
   });
 
-  test('with one damaged byte is decoded or rejected as corrupted, nothing else', () => {
-    fc.assert(
+  test('with one damaged byte is decoded or rejected as corrupted, nothing else', async () => {
+    await fc.assert(
       fc.property(anyChange, fc.nat(), fc.nat(255), (change, at, value) => {
         const bytes = encodeConfigurationChange(change).slice();
         bytes[at % bytes.length] = value;

@@ -1,8 +1,8 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { Inflights } from '../../../src/toolkit/raft/inflights.js';
 
-test('the contents always match a plain list, however batches are added and freed', () => {
+test('the contents always match a plain list, however batches are added and freed', async () => {
   const step = fc.oneof(
     fc.record({
       kind: fc.constant('add' as const),
@@ -11,7 +11,7 @@ test('the contents always match a plain list, however batches are added and free
     }),
     fc.record({ kind: fc.constant('free' as const), behind: fc.nat(12) }),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 300 }), (steps) => {
       const limits = { maxMessages: 6, maxBytes: 60 };
       const inflights = new Inflights(limits);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import {
   jointCommitted,
@@ -43,8 +43,8 @@ describe('the index of a majority', () => {
     expect(majorityIndex(reached)).toBe(expected);
   });
 
-  test('is the highest that a majority has reached, in any order', () => {
-    fc.assert(
+  test('is the highest that a majority has reached, in any order', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.nat(20), { minLength: 1, maxLength: 9 }), (reached) => {
         const hasMajority = (at: number): boolean =>
           reached.filter((one) => one >= at).length > reached.length / 2;
@@ -82,9 +82,9 @@ describe('an election', () => {
     expect(voteResult(votes)).toBe(expected);
   });
 
-  test('is decided when no missing vote can change it, and only then', () => {
+  test('is decided when no missing vote can change it, and only then', async () => {
     const vote = fc.option(fc.boolean(), { nil: undefined });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(vote, { minLength: 1, maxLength: 7 }), (votes) => {
         const granted = votes.filter((one) => one === true).length;
         const missing = votes.filter((one) => one === undefined).length;
@@ -116,9 +116,9 @@ describe('the index of both majorities', () => {
     expect(jointCommitted(incoming, outgoing)).toBe(expected);
   });
 
-  test('is the highest that both majorities have reached', () => {
+  test('is the highest that both majorities have reached', async () => {
     const half = fc.array(fc.nat(12), { maxLength: 6 });
-    fc.assert(
+    await fc.assert(
       fc.property(half, half, (incoming, outgoing) => {
         fc.pre(incoming.length + outgoing.length > 0);
         const has = (voters: readonly number[], at: number): boolean =>
@@ -130,8 +130,8 @@ describe('the index of both majorities', () => {
     );
   });
 
-  test('of the same half twice equals that of the half', () => {
-    fc.assert(
+  test('of the same half twice equals that of the half', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.nat(12)), (reached) => {
         expect(jointCommitted(reached, reached)).toBe(majorityIndex(reached));
       }),
@@ -161,13 +161,13 @@ describe('an election with two halves', () => {
     expect(jointVoteResult(incoming, outgoing)).toBe(expected);
   });
 
-  test('is decided when no missing vote can change it, and only then', () => {
+  test('is decided when no missing vote can change it, and only then', async () => {
     // A server in both halves votes once: it may be in one half, the other or both.
     const server = fc.record({
       vote: fc.option(fc.boolean(), { nil: undefined }),
       halves: fc.constantFrom('incoming', 'outgoing', 'both'),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(server, { minLength: 1, maxLength: 7 }), (servers) => {
         const wins = (votes: readonly (boolean | undefined)[], half: string): boolean => {
           const voters = votes.filter((_vote, at) => servers[at]?.halves !== half);

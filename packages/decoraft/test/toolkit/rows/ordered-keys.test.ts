@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import type { KeyPart, KeyRange } from '../../../src/toolkit/base/index.js';
 import { compareKeys, formatRowKey, parseRowKey } from '../../../src/toolkit/protocol/index.js';
@@ -33,22 +33,22 @@ it('bigints keep their order where their length changes', () => {
   expect([...new Set(encoded)].toSorted()).toEqual(encoded);
 });
 
-it('the console reads the keys that it writes, and takes other texts for no key', () => {
+it('the console reads the keys that it writes, and takes other texts for no key', async () => {
   const property = fc.property(key, fc.string(), (parts, more) => {
     for (const each of [[...parts, more], ...parts]) expect(parseRowKey(formatRowKey(each))).toEqual(each);
   });
-  fc.assert(property);
+  await fc.assert(property);
   for (const other of ['', 'Tom', '2030-01-31', '[1', '"a', '1 2'])
     expect(parseRowKey(other)).toBeUndefined();
 });
 
-it('keys keep their order and their value', () => {
+it('keys keep their order and their value', async () => {
   const property = fc.property(key, key, (one, other) => {
     const encoded = encodeKey(one, 'here');
     expect(encoded < encodeKey(other, 'here')).toBe(compare(one, other) < 0);
     expect(decodeKey(`${encoded}more`, 0)).toEqual([one, encoded.length]);
   });
-  fc.assert(property, { numRuns: 1_000 });
+  await fc.assert(property, { numRuns: 1_000 });
   expect(decodeKey(encodeKey(-0, 'here'), 0)[0]).toBe(0);
 });
 
@@ -59,7 +59,7 @@ it.each([[NaN], [undefined], [new Date(NaN)], [1n << 1_600n], [[[1]]], ['\ud800'
   },
 );
 
-it('the key of an index takes any string, and keeps the order of its first 400 bytes', () => {
+it('the key of an index takes any string, and keeps the order of its first 400 bytes', async () => {
   const long = fc
     .tuple(fc.integer({ min: 394, max: 401 }), text)
     .map(([length, end]) => 'a'.repeat(length) + end);
@@ -72,13 +72,13 @@ it('the key of an index takes any string, and keeps the order of its first 400 b
     if (start === one || !other.startsWith(start))
       expect(encoded < otherEncoded).toBe(compareKeys(one, other) < 0);
   });
-  fc.assert(property, { numRuns: 500 });
+  await fc.assert(property, { numRuns: 500 });
   expect(new Set(['\ud800', '\ud801', '\ufffd'].map((each) => encodeKey(each, 'here', 'index'))).size).toBe(
     3,
   );
 });
 
-it('a range selects the keys that meet all its options', () => {
+it('a range selects the keys that meet all its options', async () => {
   const bounds = { min: maybe(key), max: maybe(key), after: maybe(key) };
   const ranges = fc.record({ ...bounds, prefix: maybe(key), startsWith: maybe(text), reverse: fc.boolean() });
   const property = fc.property(ranges, key, (drawn, end) => {
@@ -112,10 +112,10 @@ it('a range selects the keys that meet all its options', () => {
       expect(from <= row && row < to).toBe(conditions.every(Boolean));
     }
   });
-  fc.assert(property, { numRuns: 500 });
+  await fc.assert(property, { numRuns: 500 });
 });
 
-it('intervals find the ranges that contain a key', () => {
+it('intervals find the ranges that contain a key', async () => {
   const ranges = fc.array(fc.record({ from: text, to: text, stays: fc.boolean() }), {
     maxLength: 40,
     size: 'max',
@@ -127,5 +127,5 @@ it('intervals find the ranges that contain a key', () => {
     const expected = all.flatMap(({ from, stays, to }, at) => (stays && from <= row && row < to ? at : []));
     expect(intervals.find(row).toSorted((one, other) => one - other)).toEqual(expected);
   });
-  fc.assert(property);
+  await fc.assert(property);
 });

@@ -125,30 +125,25 @@ describe.each(transports)('request items $name', ({ create }) => {
     const sizes = fc.array(fc.integer({ min: 0, max: 3_000 }), { maxLength: 30 });
     const windowBytes = fc.constantFrom(1, 50, 1_000, 65_536);
     await fc.assert(
-      fc.asyncProperty(
-        sizes,
-        windowBytes,
-        windowBytes,
-        async (lengths, callerWindowBytes, streamWindowBytes) => {
-          const rig = await Rig.start([repeat], {
-            transport: create(),
-            serverLimits: { callerWindowBytes },
-            clientLimits: { streamWindowBytes },
-          });
-          const given = lengths.map((length, index) => new Uint8Array(length).fill(index));
-          const received: Uint8Array[] = [];
-          const items = rig.bidirectionalStream(
-            'repeat',
-            (async function* () {
-              yield* given;
-            })(),
-          );
-          for await (const item of items) received.push(item.slice());
-          expect(received).toEqual(given);
-          rig.channel.close();
-          await rig.server.close({ drainMs: 1 });
-        },
-      ),
+      fc.property(sizes, windowBytes, windowBytes, async (lengths, callerWindowBytes, streamWindowBytes) => {
+        const rig = await Rig.start([repeat], {
+          transport: create(),
+          serverLimits: { callerWindowBytes },
+          clientLimits: { streamWindowBytes },
+        });
+        const given = lengths.map((length, index) => new Uint8Array(length).fill(index));
+        const received: Uint8Array[] = [];
+        const items = rig.bidirectionalStream(
+          'repeat',
+          (async function* () {
+            yield* given;
+          })(),
+        );
+        for await (const item of items) received.push(item.slice());
+        expect(received).toEqual(given);
+        rig.channel.close();
+        await rig.server.close({ drainMs: 1 });
+      }),
       { numRuns: 30 },
     );
   });

@@ -83,8 +83,8 @@ function decode(bytes: Uint8Array): Frame[] {
 }
 
 describe('frames', () => {
-  test('are decoded as encoded, however many a message contains', () => {
-    fc.assert(
+  test('are decoded as encoded, however many a message contains', async () => {
+    await fc.assert(
       fc.property(fc.array(frame, { minLength: 1, maxLength: 10 }), (frames) => {
         expect(decode(encode(frames))).toEqual(frames);
       }),
@@ -100,7 +100,7 @@ describe('frames', () => {
     expect(() => readFrames(ping(), () => true, received)).toThrow('expected frame 2, got 3');
   });
 
-  test('that are truncated or unknown are malformed', () => {
+  test('that are truncated or unknown are malformed', async () => {
     const attempt = (bytes: Uint8Array) => {
       try {
         return decode(bytes);
@@ -109,13 +109,13 @@ describe('frames', () => {
         return undefined;
       }
     };
-    fc.assert(
+    await fc.assert(
       fc.property(frame, fc.double({ min: 0, max: 0.999, noNaN: true }), (each, share) => {
         const whole = encode([each]);
         expect(attempt(whole.subarray(0, Math.floor(whole.length * share)))).toBeUndefined();
       }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 100 }), (bytes) => void attempt(bytes)),
       { numRuns: 5_000 },
     );
@@ -128,10 +128,10 @@ describe('frames', () => {
 });
 
 describe('metadata', () => {
-  test('is decoded with every key and without a prototype', () => {
+  test('is decoded with every key and without a prototype', async () => {
     const text = fc.string({ unit: 'grapheme', maxLength: 20 });
     const key = fc.oneof(text, fc.constantFrom('__proto__', 'constructor', 'toString'));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.tuple(key, text), { minLength: 1 }), (entries) => {
         const metadata = Object.fromEntries(entries);
         const decoded = decodeMetadata(encodeMetadata(metadata) ?? new Uint8Array());

@@ -182,7 +182,7 @@ describe('a connection that violates the protocol is closed with a code and a re
     const log = vi.fn<Logger['log']>();
     const { server, isFine } = await victim({}, { log });
     await fc.assert(
-      fc.asyncProperty(fc.uint8Array({ maxLength: 64 }), fc.boolean(), async (random, isFramed) => {
+      fc.property(fc.uint8Array({ maxLength: 64 }), fc.boolean(), async (random, isFramed) => {
         const client = await RawClient.connect(server.address);
         const framed = new ByteWriter().bytes(random).finish();
         client.socket.send(isFramed ? framed : random);

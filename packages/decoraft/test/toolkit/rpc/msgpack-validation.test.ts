@@ -66,8 +66,8 @@ describe('invalid bytes are rejected with the offset of the error', () => {
     expect(getErrorMessage(result)).toContain(message);
   });
 
-  test('random bytes decode to a value or throw InvalidArgument', { tags: 'sampled' }, () => {
-    fc.assert(
+  test('random bytes decode to a value or throw InvalidArgument', { tags: 'sampled' }, async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 600 }), (bytes) => void decodeSafely(bytes)),
       { numRuns: scaled(20_000) },
     );
@@ -76,7 +76,7 @@ describe('invalid bytes are rejected with the offset of the error', () => {
   test(
     'corrupted encodings decode to a value that can be encoded again, or throw InvalidArgument',
     { tags: 'sampled' },
-    () => {
+    async () => {
       const change = fc.tuple(fc.nat(), fc.integer({ min: 0, max: 255 }), fc.boolean());
       const value = fc.anything({
         withBigInt: true,
@@ -85,7 +85,7 @@ describe('invalid bytes are rejected with the offset of the error', () => {
         withSet: true,
         maxDepth: 4,
       });
-      fc.assert(
+      await fc.assert(
         fc.property(value, fc.array(change, { maxLength: 5 }), (original, changes) => {
           let bytes: Uint8Array;
           try {
@@ -118,7 +118,7 @@ describe('invalid bytes are rejected with the offset of the error', () => {
 });
 
 describe('isUtf8', () => {
-  test('agrees with a fatal TextDecoder on random bytes', { tags: 'sampled' }, () => {
+  test('agrees with a fatal TextDecoder on random bytes', { tags: 'sampled' }, async () => {
     const biased = fc.constantFrom(
       0x20,
       0x7f,
@@ -141,7 +141,7 @@ describe('isUtf8', () => {
       fc.integer({ min: 0, max: 255 }),
     );
     const decoder = new TextDecoder('utf-8', { fatal: true });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(byte, { maxLength: 6 }), (list) => {
         const bytes = Uint8Array.from(list);
         let valid = true;

@@ -25,7 +25,7 @@ function createSender(windowBytes = Infinity) {
   return { connection, sender: new PartSender(connection, windowBytes), sent };
 }
 
-test('messages arrive whole and in order, and parts wait for the window', () => {
+test('messages arrive whole and in order, and parts wait for the window', async () => {
   const size = fc.oneof(fc.integer({ min: 5, max: 150_000 }), fc.constantFrom(32_768, 32_769, 2 * 32_755));
   const property = fc.property(fc.array(size, { maxLength: 5 }), (sizes) => {
     const { connection, sender, sent } = createSender(50_000);
@@ -41,7 +41,7 @@ test('messages arrive whole and in order, and parts wait for the window', () => 
     const received = sent.flatMap((one) => (isPart(one) ? (joiner.add(one, 150_000) ?? []) : [one]));
     expect(received.map((one, at) => Buffer.compare(one, messages.at(at)!))).toEqual(sizes.map(() => 0));
   });
-  fc.assert(property, { numRuns: 30 });
+  await fc.assert(property, { numRuns: 30 });
 });
 
 test('a lost part is noticed', () => {

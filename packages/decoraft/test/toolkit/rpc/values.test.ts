@@ -44,8 +44,8 @@ const carried = fc.letrec<{ value: unknown }>((tie) => ({
   ),
 }));
 describe('a value is unchanged after encoding and decoding', () => {
-  test('for every supported type', () => {
-    fc.assert(
+  test('for every supported type', async () => {
+    await fc.assert(
       fc.property(carried.value, (value) => {
         expect(isSameValue(roundTrip(value), value)).toBe(true);
       }),

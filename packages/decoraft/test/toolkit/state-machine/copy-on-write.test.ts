@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { ActiveReplica } from '../../../../../test/support/active-replica.js';
 import { scaled } from '../../../../../test/support/seeds.js';
@@ -64,8 +64,8 @@ function split(bytes: Uint8Array, length: number): readonly Uint8Array[] {
 it(
   'an encoder writes the old state although preserved objects change between its pieces',
   { tags: 'sampled' },
-  () => {
-    fc.assert(
+  async () => {
+    await fc.assert(
       fc.property(graph, fc.integer({ min: 1, max: 40 }), fc.nat(), (shape, pieceBytes, seed) => {
         const state = decodeState(encodeState({ shape }, 'state')) as object;
         const expected = encodeState(state, 'state');
@@ -128,8 +128,8 @@ describe('a view of a machine', () => {
   it.each([Changing, Unobserved])(
     'is not changed by any command of $name',
     { tags: 'sampled' },
-    (Machine) => {
-      fc.assert(
+    async (Machine) => {
+      await fc.assert(
         fc.property(graph, fc.array(fc.nat(), { maxLength: 8 }), (shape, seeds) => {
           const machine = new Machine();
           const { change, replica } = start(machine);
@@ -166,8 +166,8 @@ describe('a view of a machine', () => {
 describe('bytes that arrive in pieces of any size', () => {
   const lengths = fc.integer({ min: 1, max: 50 });
 
-  it('decode to the same state', { tags: 'sampled' }, () => {
-    fc.assert(
+  it('decode to the same state', { tags: 'sampled' }, async () => {
+    await fc.assert(
       fc.property(graph, lengths, (state, length) => {
         const [decoder, checker] = [new StateDecoder(), new StateDecoder(true)];
         for (const piece of split(encodeState(state, 'state'), length))

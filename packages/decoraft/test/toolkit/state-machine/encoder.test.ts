@@ -1,5 +1,5 @@
 import { runInNewContext } from 'node:vm';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { scaled } from '../../../../../test/support/seeds.js';
 import { concatBytes, DecoraftError, hash128 } from '../../../src/toolkit/base/index.js';
@@ -18,8 +18,8 @@ const encode = (state: unknown): Uint8Array => encodeState(state, 'things');
 const copy = <State>(state: State): State => decodeState(encode(state)) as State;
 
 describe('a state can be decoded from its bytes', () => {
-  it('for every supported kind, with shared references and cycles', { tags: 'sampled' }, () => {
-    fc.assert(
+  it('for every supported kind, with shared references and cycles', { tags: 'sampled' }, async () => {
+    await fc.assert(
       fc.property(graph, (state) => {
         expect(isSameGraph(state, copy(state))).toBe(true);
       }),
@@ -27,8 +27,8 @@ describe('a state can be decoded from its bytes', () => {
     );
   });
 
-  it('and encodes to the same bytes again', { tags: 'sampled' }, () => {
-    fc.assert(
+  it('and encodes to the same bytes again', { tags: 'sampled' }, async () => {
+    await fc.assert(
       fc.property(graph, (state) => {
         expect(encode(copy(state))).toEqual(encode(state));
       }),
@@ -96,8 +96,8 @@ describe('a state can be decoded from its bytes', () => {
 });
 
 describe('equal states have equal bytes', () => {
-  it('and equal hashes; different states have different hashes', { tags: 'sampled' }, () => {
-    fc.assert(
+  it('and equal hashes; different states have different hashes', { tags: 'sampled' }, async () => {
+    await fc.assert(
       fc.property(graph, graph, (one, other) => {
         const hashes = [one, copy(one), other].map((state) => hash128(encode(state)));
         expect(hashes[1]).toBe(hashes[0]);
@@ -107,8 +107,8 @@ describe('equal states have equal bytes', () => {
     );
   });
 
-  it('whatever the size of the encoded pieces', () => {
-    fc.assert(
+  it('whatever the size of the encoded pieces', async () => {
+    await fc.assert(
       fc.property(graph, fc.array(fc.integer({ min: 1, max: 60 }), { minLength: 1 }), (state, limits) => {
         const encoder = new StateEncoder(state, 'things');
         const pieces: Uint8Array[] = [];
@@ -287,8 +287,8 @@ describe('invalid bytes are rejected or harmless', () => {
     }
   }
 
-  it('every prefix is rejected', () => {
-    fc.assert(
+  it('every prefix is rejected', async () => {
+    await fc.assert(
       fc.property(graph, (state) => {
         const bytes = encode(state);
         for (let length = 0; length < bytes.length; length++) {
@@ -299,8 +299,8 @@ describe('invalid bytes are rejected or harmless', () => {
     );
   });
 
-  it('flipped bits and random bytes cause no other errors', { tags: 'sampled' }, () => {
-    fc.assert(
+  it('flipped bits and random bytes cause no other errors', { tags: 'sampled' }, async () => {
+    await fc.assert(
       fc.property(graph, fc.array(fc.nat(), { minLength: 1, maxLength: 4 }), (state, flips) => {
         const bytes = encode(state).slice();
         for (const flip of flips) {
@@ -312,7 +312,7 @@ describe('invalid bytes are rejected or harmless', () => {
       { numRuns: scaled(5_000) },
     );
     const tags = fc.array(fc.oneof(fc.nat(15), fc.nat(3), fc.nat(255)), { maxLength: 80 });
-    fc.assert(
+    await fc.assert(
       fc.property(tags, (bytes) => decodeOrReject(Uint8Array.from(bytes))),
       { numRuns: scaled(5_000) },
     );

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 /** Any value that contains no other values. */
 const leaf: fc.Arbitrary<unknown> = fc.oneof(

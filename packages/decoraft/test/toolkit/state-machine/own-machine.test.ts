@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { ActiveReplica } from '../../../../../test/support/active-replica.js';
 import {
@@ -130,14 +130,14 @@ describe('a built-in machine', () => {
 });
 
 describe('subscriptions', () => {
-  it('are counted by event, in total and per session', () => {
+  it('are counted by event, in total and per session', async () => {
     const step = fc.record({
       session: fc.integer({ min: 1, max: 3 }),
       event: fc.integer({ min: 2, max: 4 }),
       parameter: fc.constantFrom('a', 'b'),
       kind: fc.constantFrom('add', 'add', 'add', 'remove', 'end'),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 40 }), (steps) => {
         const { subscriptions } = new ActiveReplica(jsonCodec);
         const naive = new Map<number, { session: number; event: number }>();

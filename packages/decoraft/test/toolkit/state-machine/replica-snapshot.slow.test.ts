@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { ActiveReplica } from '../../../../../test/support/active-replica.js';
 import { scaled } from '../../../../../test/support/seeds.js';
@@ -63,8 +63,8 @@ describe('a replica restored at any point of any history', () => {
   it(
     'equals a replica that was never restored: replies, sessions, events, bytes and hashes',
     { tags: 'sampled' },
-    () => {
-      fc.assert(
+    async () => {
+      await fc.assert(
         fc.property(history, fc.nat(), fc.boolean(), (log, seed, again) => {
           const naive = createReplica();
           let twin = createReplica();
@@ -82,8 +82,8 @@ describe('a replica restored at any point of any history', () => {
     },
   );
 
-  it('replaces whatever it held before, in place', { tags: 'sampled' }, () => {
-    fc.assert(
+  it('replaces whatever it held before, in place', { tags: 'sampled' }, async () => {
+    await fc.assert(
       fc.property(history, history, (log, longer) => {
         const naive = buildReplica([...log, ...longer]);
         const used = buildReplica(log);
@@ -260,8 +260,8 @@ describe('an invalid snapshot is rejected and changes nothing', () => {
   it(
     'flipped bits are rejected or harmless: accepted state can be encoded again and continues',
     { tags: 'sampled' },
-    () => {
-      fc.assert(
+    async () => {
+      await fc.assert(
         fc.property(fc.array(fc.nat(image.length * 8 - 1), { minLength: 1, maxLength: 3 }), (flips) => {
           const bytes = image.slice();
           for (const flip of flips) bytes[flip >> 3] = (bytes[flip >> 3] ?? 0) ^ (1 << (flip & 7));

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { ActiveReplica } from '../../../../../test/support/active-replica.js';
 import { scaled } from '../../../../../test/support/seeds.js';
@@ -96,7 +96,7 @@ async function* split(image: Uint8Array, lengths: readonly number[]): AsyncGener
 describe('a view shows the state at its index, whatever is applied while it is read', () => {
   it('taken at any point of any history, and read at any later point', { tags: 'sampled' }, async () => {
     await fc.assert(
-      fc.asyncProperty(history, fc.nat(), fc.nat(), async (log, from, to) => {
+      fc.property(history, fc.nat(), fc.nat(), async (log, from, to) => {
         const replica = createReplica();
         const [taken, read] = [from % log.length, to % log.length].toSorted(
           (left, right) => left - right,
@@ -191,7 +191,7 @@ describe('the chunks of a view', () => {
 
   it('can be split differently and restore the same state', { tags: 'sampled' }, async () => {
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         history,
         fc.array(fc.integer({ min: 1, max: 300 }), { minLength: 1 }),
         async (log, lengths) => {

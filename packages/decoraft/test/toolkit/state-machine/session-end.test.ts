@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { ActiveReplica } from '../../../../../test/support/active-replica.js';
 import {
@@ -370,8 +370,8 @@ const anyStep: fc.Arbitrary<Step> = fc.record({
 it(
   'names are released unless sessionEnded() fails, as in a plain map, whatever ends, fails or is restored in between',
   { tags: 'slow' },
-  () => {
-    fc.assert(
+  async () => {
+    await fc.assert(
       fc.property(fc.array(anyStep, { maxLength: 60 }), (steps) => {
         world = new Cluster();
         world.join();

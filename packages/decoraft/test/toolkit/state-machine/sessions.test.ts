@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { beforeEach, describe, expect, it } from 'vitest';
 import type { DecoraftError } from '../../../src/toolkit/base/index.js';
 import type { Outcome, RequestId, SessionId } from '../../../src/toolkit/protocol/index.js';
@@ -74,9 +74,9 @@ describe('a request of a session', () => {
     expect(applied).toEqual([1, 3]);
   });
 
-  it('is applied once and in order, whatever is lost, duplicated, reordered or cancelled', () => {
+  it('is applied once and in order, whatever is lost, duplicated, reordered or cancelled', async () => {
     const delivery = fc.record({ sequence: fc.integer({ min: 1, max: 8 }), settled: fc.nat(8) });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(delivery, { maxLength: 80 }), (deliveries) => {
         limits = new AgreedLimits();
         sessions = new Sessions({ limits, semantics: FIRST_SEMANTICS });

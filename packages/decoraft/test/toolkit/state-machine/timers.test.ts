@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { scaled } from '../../../../../test/support/seeds.js';
 import type { MachineId, OperationId, TimerId } from '../../../src/toolkit/protocol/index.js';
@@ -50,8 +50,8 @@ const createTimers = (): Timers => new Timers({ limits: new AgreedLimits(), sema
 const byTurn = (left: Timer, right: Timer): number =>
   left.dueMs - right.dueMs || left.machine - right.machine || left.id - right.id;
 
-it('timers fire in the order of a sorted list, whatever is added, cancelled, fired and restored in between', () => {
-  fc.assert(
+it('timers fire in the order of a sorted list, whatever is added, cancelled, fired and restored in between', async () => {
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 120 }), (steps) => {
       let timers = createTimers();
       let twin: Timer[] = [];
@@ -221,8 +221,8 @@ class Twin {
 it(
   'timers run as in a sorted list on every replica, including one restored on the way',
   { tags: 'sampled' },
-  () => {
-    fc.assert(
+  async () => {
+    await fc.assert(
       fc.property(fc.array(anyAction, { minLength: 1, maxLength: 40 }), fc.nat(), (actions, seed) => {
         const log = new AlarmLog(alarmReplica(), alarmReplica());
         const twin = new Twin();

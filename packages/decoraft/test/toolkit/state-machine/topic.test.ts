@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
   compareEventPositions,
@@ -22,14 +22,14 @@ interface Naive {
 }
 
 describe('a topic', () => {
-  it('behaves for each subscriber like a separate list of events', () => {
+  it('behaves for each subscriber like a separate list of events', async () => {
     const step = fc.record({
       kind: fc.constantFrom('publish', 'publish', 'acknowledge', 'acknowledge', 'join', 'leave', 'trim'),
       who: fc.nat(7),
       place: fc.nat(40),
       length: fc.nat(5),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 120 }), (steps) => {
         const topic = new Topic('1/2/');
         const naive: Naive[] = [];

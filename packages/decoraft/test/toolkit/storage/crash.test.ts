@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { scaled, seeds } from '../../../../../test/support/seeds.js';
 import { createDeferred } from '../../../src/toolkit/base/index.js';
@@ -298,7 +298,7 @@ it(
   { tags: 'sampled', timeout: Math.max(120_000, scaled(RUNS) * 1_000) },
   async () => {
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.array(step, { minLength: 1, maxLength: 60 }),
         fc.nat(),
         fc.constantFrom(Infinity, 100, 1_000),

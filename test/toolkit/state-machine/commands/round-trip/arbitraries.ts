@@ -1,6 +1,7 @@
 import { Secret, unreachable } from 'decoraft/internal/base';
 import type { PropertySchema, Schema } from 'decoraft/internal/protocol';
-import fc, { type Arbitrary } from 'fast-check';
+import * as fc from 'fast-check';
+import type { Arbitrary } from 'fast-check';
 
 type Types = Readonly<Record<string, Schema>>;
 

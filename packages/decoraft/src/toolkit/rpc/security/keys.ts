@@ -3,9 +3,9 @@ import {
   createHash,
   createPublicKey,
   hkdfSync,
-  type JsonWebKey,
   type KeyObject,
   randomBytes,
+  type webcrypto,
 } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { DecoraftError, getErrorMessage } from '../../base/index.js';
@@ -24,7 +24,7 @@ export const PIN_PATTERN = /^[0-9a-f]{32}$/;
 /** The keys derived from one secret. */
 export interface ClusterKeys {
   /** The private P-256 key of the certificate authority. */
-  readonly authorityKey: JsonWebKey;
+  readonly authorityKey: webcrypto.JsonWebKey;
   readonly tokenKey: Uint8Array;
   readonly pseudonymKey: Uint8Array;
   /** Identifies the secret in public: see {@link toPin}. */

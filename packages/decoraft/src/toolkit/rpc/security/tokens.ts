@@ -85,7 +85,8 @@ const importedKeys = new WeakMap<Uint8Array, Promise<webcrypto.CryptoKey>>();
 function importTokenKey(bytes: Uint8Array): Promise<webcrypto.CryptoKey> {
   const algorithm = { name: 'HMAC', hash: 'SHA-256' };
   const key =
-    importedKeys.get(bytes) ?? webcrypto.subtle.importKey('raw', bytes, algorithm, false, ['verify']);
+    importedKeys.get(bytes) ??
+    webcrypto.subtle.importKey('raw', Uint8Array.from(bytes), algorithm, false, ['verify']);
   importedKeys.set(bytes, key);
   return key;
 }

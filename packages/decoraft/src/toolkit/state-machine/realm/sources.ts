@@ -67,7 +67,7 @@ export const PROCESS_SOURCES: Required<Pick<Sources, 'fillSecret' | 'now' | 'ran
   random: () => Math.random(),
   fillSecret(bytes) {
     for (let start = 0; start < bytes.length; start += MAX_RANDOM_BYTES)
-      crypto.getRandomValues(bytes.subarray(start, start + MAX_RANDOM_BYTES));
+      crypto.getRandomValues(bytes.subarray(start, start + MAX_RANDOM_BYTES) as Uint8Array<ArrayBuffer>);
   },
 };
 

@@ -178,7 +178,7 @@ export class S3Client {
     const path = key === undefined ? [] : (prefix + key).split('/').map(encodeURIComponent);
     const search = Object.entries(query ?? {}).map(([name, value]) => `${name}=${encodeURIComponent(value)}`);
     // The store verifies this hash. It is computed off the event loop.
-    const hash = await crypto.subtle.digest('SHA-256', body ?? new Uint8Array());
+    const hash = await crypto.subtle.digest('SHA-256', (body ?? new Uint8Array()) as Uint8Array<ArrayBuffer>);
     const signed = await new AwsV4Signer({
       accessKeyId,
       secretAccessKey,

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { defineMigration } from '../../../../../../test/support/releases.js';
 import { scaled } from '../../../../../../test/support/seeds.js';
@@ -432,7 +432,7 @@ describe('an agreement that this build cannot run', () => {
 it(
   'replicas that run the same versions with different classes are equal at every entry',
   { tags: 'sampled' },
-  () => {
+  async () => {
     const step = fc.oneof(
       fc.record({
         kind: fc.constant('add' as const),
@@ -444,7 +444,7 @@ it(
       fc.record({ kind: fc.constant('image' as const) }),
       fc.record({ kind: fc.constant('clear' as const) }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 40 }), fc.boolean(), (steps, isAgreeing) => {
         let replicas = [createReplica(new SecondLedger()), createReplica(new ThirdLedger())];
         const both = (proposal: Proposal): void => {
