@@ -102,3 +102,11 @@ it('the OpenAPI document has only the commands that HTTP can serve', async () =>
     expect.arrayContaining(['/api/map/set', '/api/queues/enqueue', '/api/locks/holderOf']),
   );
 });
+
+it('the OpenAPI document offers no option that needs a session', async () => {
+  const { components } = (await send('openapi.json')).body as { components: { schemas: object } };
+  expect(components.schemas).toHaveProperty('MapSetOptions.properties', {
+    ttlMs: { type: 'number' },
+    ephemeral: { type: 'boolean', const: false },
+  });
+});

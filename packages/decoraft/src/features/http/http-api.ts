@@ -36,6 +36,7 @@ import {
   type OperationId,
   operationId,
   type OperationKind,
+  type PropertySchema,
   toRevealedJson,
   toKeyedArguments,
 } from '../../toolkit/protocol/index.js';
@@ -348,7 +349,7 @@ class Routes {
 
   get document(): string {
     const isDefault = (target: ServedTarget) => this.#byName.get(target.name)?.[0]?.target === target;
-    this.#document ??= JSON.stringify(createOpenApi(this.targets.filter(isDefault).map(omitSessionCommands)));
+    this.#document ??= JSON.stringify(createOpenApi(this.targets.filter(isDefault).map(omitSessionCalls)));
     return this.#document;
   }
 
@@ -389,9 +390,25 @@ function checkIsLocal(request: ApiRequest, { options }: RpcServer): void {
   );
 }
 
-/** Keeps a command that only needs a session with certain arguments. */
-function omitSessionCommands(target: ServedTarget): ApiTarget {
-  return { ...target, operations: target.operations.filter((each) => !target.needsSession?.(each, [])) };
+/** Leaves the calls that {@link checkNeedsNoSession} refuses out of the OpenAPI document. */
+function omitSessionCalls(target: ServedTarget): ApiTarget {
+  const operations = target.operations.filter((each) => !target.needsSession?.(each, []));
+  const types = { ...target.types };
+  // An option that needs a session, such as `ephemeral` of a map, can only be false.
+  for (const operation of operations) {
+    for (const [at, { schema }] of operation.parameters.entries()) {
+      if (schema.kind !== 'reference') continue;
+      const options = types[schema.name];
+      if (options?.kind !== 'object') continue;
+      const properties = options.properties.map((option): PropertySchema => {
+        const args = [...Array.from({ length: at }), { [option.name]: true }];
+        const isRefused = option.schema.kind === 'boolean' && target.needsSession?.(operation, args);
+        return isRefused ? { ...option, schema: { kind: 'literal', value: false } } : option;
+      });
+      types[schema.name] = { ...options, properties };
+    }
+  }
+  return { ...target, operations, types };
 }
 
 /** All requests with the same credentials share a session, so two callers would own the same thing. */

@@ -147,7 +147,7 @@ export function getOperations(machine: StateMachine): OperationTable {
  * may list some of them in its static `$optionalSessions`, each with a function that decides by the arguments.
  *
  * @param machine The instance that was registered, not that of a release.
- * @param args Must fit the parameters of the command, or be empty.
+ * @param args Must fit the parameters of the command, but any of them may be missing.
  */
 export function needsSession(machine: StateMachine, command: string, args: readonly unknown[]): boolean {
   if (!getDefinition(machine.constructor).sessionCommands?.includes(command)) return false;
