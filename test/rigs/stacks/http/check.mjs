@@ -57,7 +57,7 @@ const app = new Hono();
 ${hono}
 serve({ fetch: app.fetch, hostname: '127.0.0.1', port: 0 }, ({ port }) => console.log(\`port \${port}\`));`,
   );
-  await reader.run('npm install hono @hono/node-server@1');
+  await reader.run('npm install hono @hono/node-server');
   const program = reader.start('npx tsx src/hono.ts');
   const base = `127.0.0.1:${(await program.waitFor(/port (\d+)\n/))[1]}/api/visits`;
   const live = reader.start(`curl -N -H 'accept: text/event-stream' ${base}/current`);

@@ -13,9 +13,9 @@ import { findChromium, Page } from '../../../web/chromium.js';
 import { createReader } from '../reader.mjs';
 import { getSources, getTests, PAGE } from './programs.mjs';
 
-const TOOLS = `bun@1.5 deno@2.9 esbuild vite@8 webpack@5 webpack-cli ts-loader@9 tsx vitest@4 jest@30 ts-jest
-  @types/node@20 @types/react @types/express fastify @opentelemetry/api react
-  typescript@6.0 typescript-5.9@npm:typescript@5.9 typescript-7.0@npm:typescript@7.0`;
+const TOOLS = `bun@1.5 deno@2.9 esbuild vite@8 webpack@5 webpack-cli ts-loader@9 tsx vitest@5 jest@30 ts-jest
+  @types/node@26 @types/react @types/express fastify @opentelemetry/api react
+  typescript@6.0 typescript-5.9@npm:typescript@5.9 typescript-7.1@npm:typescript@7.1`;
 const SECRET = { DECORAFT_SECRET: 'T0kq7nY2vXh5LrB8cWd1ZsF4gJm9PaE6uNi3oKyQxVw' };
 const FIRST_RESULT = 'counts 1 1, event 10';
 
@@ -56,7 +56,7 @@ for (const { type, 'Compiler options': options, ...cells } of reader.table('Type
     for (const [version, name] of [
       ['5.9', 'typescript-5.9'],
       ['6.0', 'typescript'],
-      ['7.0', 'typescript-7.0'],
+      ['7.1', 'typescript-7.1'],
     ]) {
       await reader.run(`rm -rf dist && node ../node_modules/${name}/bin/tsc`);
       if (!compilerOptions.noEmit)
@@ -68,10 +68,9 @@ for (const { type, 'Compiler options': options, ...cells } of reader.table('Type
 }
 
 void test("Node's own type stripping", async () => {
-  const node = join(root, '../node-24/bin/node');
   await createProject('.ts', { compilerOptions: { allowImportingTsExtensions: true, noEmit: true } });
-  assert.match((await reader.attempt(`${node} node.ts`)).output, /SyntaxError/);
-  await checkClient((file) => `${node} ${file}.ts`, {}, `${node} --import tsx node.ts`);
+  assert.match((await reader.attempt('node node.ts')).output, /SyntaxError/);
+  await checkClient((file) => `node ${file}.ts`, {}, 'node --import tsx node.ts');
 });
 
 for (const { Bundler: bundler, ...cells } of reader.table('Bundlers')) {
@@ -87,7 +86,7 @@ for (const { Bundler: bundler, ...cells } of reader.table('Bundlers')) {
 
 const RUNNERS = {
   'node:test': ['.js', 'node:test'],
-  'Vitest 4': ['.js', 'vitest'],
+  'Vitest 5': ['.js', 'vitest'],
   'Jest in CommonJS': ['', '@jest/globals', { type: 'commonjs' }],
   'Jest in ES modules': ['.js', '@jest/globals'],
   'bun test': ['.js', 'bun:test'],
@@ -111,8 +110,8 @@ async function createProject(ending, { compilerOptions, isDeno, type = 'module' 
   reader.cwd = join(root, `project-${++projects}`);
   for (const [name, text] of Object.entries(getSources(ending))) reader.save(name, text);
   const options = {
-    target: 'es2022',
-    lib: ['es2022'],
+    target: 'esnext',
+    lib: ['esnext'],
     module: 'nodenext',
     outDir: 'dist',
     rootDir: '.',
@@ -133,16 +132,12 @@ async function createProject(ending, { compilerOptions, isDeno, type = 'module' 
 /** Returns a function from the name of a program to the command that runs it. */
 async function prepareRuntime(runtime) {
   const [name, version] = runtime.split(' ');
-  const program = { Bun: 'bun', Deno: 'deno' }[name] ?? join(root, `../node-${version}/bin/node`);
-  if (name === 'Node.js')
-    await reader.run(
-      `micromamba create --yes --quiet --prefix ${join(program, '../..')} --override-channels --channel conda-forge nodejs=${version}`,
-    );
+  const program = { 'Node.js': 'node', Bun: 'bun', Deno: 'deno' }[name];
   assert.match(await reader.run(`${program} --version`), new RegExp(`^(?:v|deno )?${version}\\.`));
   // The other side always runs on this Node.js, from these files.
   if (!existsSync(join(root, 'dist'))) {
     await createProject('.js', { compilerOptions: { outDir: '../dist' } });
-    await reader.run('node ../node_modules/typescript-7.0/bin/tsc');
+    await reader.run('node ../node_modules/typescript-7.1/bin/tsc');
   }
   await createProject(name === 'Deno' ? '.ts' : '.js', { isDeno: name === 'Deno' });
   if (name === 'Node.js') return (file) => `${program} ../dist/${file}.js`;

@@ -77,7 +77,7 @@ async function installTools() {
   await reader.run(`command -v wine && command -v ld || (${install})`);
   const node = join(tools, 'node');
   if (!existsSync(join(node, 'node.exe')))
-    await reader.run(`micromamba create -y -p ${quote(node)} --platform win-64 -c conda-forge nodejs=22`);
+    await reader.run(`micromamba create -y -p ${quote(node)} --platform win-64 -c conda-forge nodejs=26`);
   if (!existsSync(wine.WINEPREFIX)) await reader.run('wineboot -i && wine winecfg -v win10', wine);
   // Programs in Go and Rust need one function that Wine 8 has only under its older name.
   const library = join(wine.WINEPREFIX, 'drive_c/windows/system32/bcryptprimitives.dll');
