@@ -2,13 +2,6 @@
 import { createServer } from 'node:http2';
 import { createEndpointHandler, object, workflow } from '@restatedev/restate-sdk';
 
-// The SDK needs this function, which Node 20 lacks.
-Promise.withResolvers ??= () => {
-  const resolvers = {};
-  resolvers.promise = new Promise((resolve, reject) => Object.assign(resolvers, { resolve, reject }));
-  return resolvers;
-};
-
 const counter = object({
   name: 'counter',
   handlers: {

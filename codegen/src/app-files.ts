@@ -41,8 +41,7 @@ export function planAppFiles(
   for (const { registration, ...each } of classes) {
     const sourcePath = resolve(root, each.source);
     const home = options.outDirectory === undefined ? findPackage(sourcePath, root) : root;
-    const members = byPackage.get(home) ?? [];
-    byPackage.set(home, members);
+    const members = byPackage.getOrInsert(home, []);
     const directory = getOutputDirectory(dirname(sourcePath), options);
     if (registration) members.push({ ...each, registration, sourcePath, directory });
   }

@@ -79,8 +79,7 @@ type Options = Omit<GenerateOptions, 'cwd'>;
  */
 export function run(workspace: Workspace, options: Options = {}): GenerateResult {
   const key = JSON.stringify(options);
-  const generators = opened.get(workspace) ?? new Map<string, Generator>();
-  opened.set(workspace, generators);
+  const generators = opened.getOrInsertComputed(workspace, () => new Map());
   const generator = generators.get(key) ?? createGenerator({ cwd: workspace.root, ...options });
   generators.set(key, generator);
   return generator.generate();

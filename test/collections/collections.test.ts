@@ -73,8 +73,7 @@ it('a map stores any data in order, and supports compare-and-set by value and by
   expect(await users.setIfVersion('crew/ada', version, ada)).toBe(version + 1);
   expect(await users.setIfVersion('crew/ada', version, { name: 'too late' })).toBeUndefined();
   for (let number = 0; number < 5; number++) await users.set(`crew/${number}`, { name: `${number}` });
-  const keys: string[] = [];
-  for await (const key of users.keys({ prefix: 'crew/', limit: 2 })) keys.push(key);
+  const keys = await Array.fromAsync(users.keys({ prefix: 'crew/', limit: 2 }));
   expect(keys).toEqual(['crew/0', 'crew/1', 'crew/2', 'crew/3', 'crew/4', 'crew/ada']);
   for await (const { key, value } of users.entries({ prefix: 'crew/', limit: 4 })) {
     expect(value.name).toBe(key === 'crew/ada' ? 'Ada' : key.slice('crew/'.length));

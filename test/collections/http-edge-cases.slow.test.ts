@@ -81,11 +81,11 @@ describe('the retry of a caller that has left', () => {
 
   it.each<[string, (response: express.Response) => unknown, RegExp]>([
     ['sendFile', (response) => response.sendFile('package.json', { root: '.' }), /^410 .*interrupted/],
-    // In Node.js 24 and later, `pipeline` throws for a closed response. The retry then gets that error of the route.
+    // `pipeline` throws for a closed response. The retry then gets that error of the route.
     [
       'pipeline',
       (response) => pipeline(Readable.from(['a', 'b']), response, () => undefined),
-      Number.parseInt(process.versions.node) >= 24 ? /^500 .*Cannot pipe/s : /^410/,
+      /^500 .*Cannot pipe/s,
     ],
     ['a write and an error', (response) => (response.write('a'), Promise.reject(new Error('no'))), /^410/],
     ['a write and an end', (response) => (response.write('a'), response.end('b')), /^200 ab$/],

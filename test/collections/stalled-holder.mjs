@@ -5,7 +5,6 @@
 import { EventEmitter, once } from 'node:events';
 import { LeaderElection, Lock, ReplicatedMapClient, Semaphore } from '@decoraft/collections/client';
 import { connect } from 'decoraft/client';
-import { createDeferred } from 'decoraft/internal/base';
 
 const [{ address, rows }] = await once(process, 'message');
 const resumed = once(process, 'message');
@@ -82,7 +81,7 @@ async function fail() {
 
 /** Returns a function that passes one write to a loop that runs already. The loop flushes it when it is `due`. */
 function startBatcher() {
-  const next = createDeferred();
+  const next = Promise.withResolvers();
   const flushed = next.promise.then(({ due, write }) => due.then(() => write()));
   return (write, due) => {
     next.resolve({ write, due });
@@ -100,8 +99,8 @@ function toOutcome(call) {
 async function runRow({ form, kind, name, way }, onHolding) {
   const cluster = await open();
   const map = new ReplicatedMapClient(cluster, 'map', { timeoutMs: 60_000 });
-  const outcome = createDeferred();
-  const released = createDeferred();
+  const outcome = Promise.withResolvers();
+  const released = Promise.withResolvers();
   const expired = once(cluster, 'sessionExpired');
   const emitter = new EventEmitter();
   void expired.then(() => emitter.emit('expired'));

@@ -10,7 +10,6 @@ import {
   Semaphore,
 } from '@decoraft/collections/client';
 import { type Cluster, connect } from 'decoraft/client';
-import { createDeferred } from 'decoraft/internal/base';
 import { createFunctionService, startNode } from 'decoraft/server';
 import { transformSync } from 'esbuild';
 import { it, type TestContext } from 'vitest';
@@ -63,7 +62,7 @@ it.concurrent('a round beyond maxHoldMs is fenced, but not the next round that i
   await using cluster = await connect([node.address]);
   const map = new ReplicatedMapClient<string>(cluster, 'map');
   const lock = new Lock(cluster, 'locks', 'sweep');
-  const rounds = createDeferred<unknown>();
+  const rounds = Promise.withResolvers<unknown>();
   const runSlowRound = ({ signal }: LockedWork): Promise<never> => {
     signal.addEventListener('abort', () => {
       const late = map.set('round', 'slow');

@@ -7,7 +7,7 @@ import {
   Queue,
 } from '@decoraft/collections/client';
 import type { Cluster, ConnectOptions } from 'decoraft/client';
-import { createDeferred, type Timer } from 'decoraft/internal/base';
+import type { Timer } from 'decoraft/internal/base';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { FaultyLinks } from '../support/faulty-links.js';
 import { VirtualCluster } from '../support/virtual-cluster.js';
@@ -27,10 +27,8 @@ function connect(options: ConnectOptions = {}): Promise<Cluster> {
   return cluster.connect({ logger: { log: (_level, message) => void warnings.push(message) }, ...options });
 }
 
-async function listFailed(): Promise<FailedItem<unknown>[]> {
-  const failed = [];
-  for await (const item of queue.failed()) failed.push(item);
-  return failed;
+function listFailed(): Promise<FailedItem<unknown>[]> {
+  return Array.fromAsync(queue.failed());
 }
 
 /** Returns the virtual milliseconds until `work` has resolved. */
@@ -156,7 +154,7 @@ describe('a drain', () => {
 
 describe('without a cluster', () => {
   it('workers stop 10 s after their jobs have ended', async () => {
-    const gate = createDeferred<void>();
+    const gate = Promise.withResolvers<void>();
     const job = vi.fn(() => gate.promise);
     const end = new AbortController();
     const working = queue.consume(job, { signal: end.signal });
@@ -258,7 +256,7 @@ it('a worker that has stopped leaves no request behind', async () => {
 });
 
 it('a drain waits for workers of other groups, and for a loop that restarts its worker', async () => {
-  const gate = createDeferred<void>();
+  const gate = Promise.withResolvers<void>();
   const job = client.group('other').workers.run('job', () => gate.promise.then(() => queue.enqueue('Ada')));
   const draining = client.drain();
   let restarts = 0;

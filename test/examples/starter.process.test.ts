@@ -139,9 +139,8 @@ it('the React starter compiles, passes its tests, and admits only the holder of 
   );
 
   expect((await fetch(`${url}/api/token`, { method: 'POST' })).status).toBe(401);
-  // Node.js 26 hands the proxy no socket for an upgrade with a body, so that ends without a response.
-  const expected = Number.parseInt(process.versions.node) >= 26 ? /^$/ : /This port serves/;
-  expect(await sendMalformedUpgrade(url, '/metrics')).toMatch(expected);
+  // Node.js hands the proxy no socket for an upgrade with a body, so that ends without a response.
+  expect(await sendMalformedUpgrade(url, '/metrics')).toBe('');
   expect((await fetch(`${url}/readyz`)).status).toBe(200);
 }, 300_000);
 

@@ -1,5 +1,5 @@
 import { connect } from 'decoraft/client';
-import { createDeferred, noopLogger } from 'decoraft/internal/base';
+import { noopLogger } from 'decoraft/internal/base';
 import {
   createSecret,
   createToken,
@@ -32,7 +32,7 @@ afterEach(() => void vi.unstubAllEnvs());
 
 function start(line: string) {
   const [output, errors]: [string[], string[]] = [[], []];
-  const interrupted = createDeferred<void>();
+  const interrupted = Promise.withResolvers<void>();
   const exited = run(line.split(' '), {
     cwd: import.meta.dirname,
     print: (text) => void output.push(text),

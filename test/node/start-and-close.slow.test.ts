@@ -1,4 +1,4 @@
-import { createDeferred, VirtualClock } from 'decoraft/internal/base';
+import { VirtualClock } from 'decoraft/internal/base';
 import { memoryNetwork } from 'decoraft/internal/rpc';
 import { memoryStorage, RaftService, RpcServer } from 'decoraft/parts';
 import { afterEach, describe, expect, it, vi } from 'vitest';
@@ -60,10 +60,10 @@ describe('an orderly close', () => {
 
   it('hands leadership over first, and ends even if the snapshot hangs', async () => {
     const { counter, raft, save } = await start(1_000);
-    const began = createDeferred<boolean>();
+    const began = Promise.withResolvers<boolean>();
     save.mockImplementation(() => {
       began.resolve(raft.isLeader);
-      return createDeferred<never>().promise;
+      return Promise.withResolvers<never>().promise;
     });
     const closed = vi.fn<() => void>();
     const closing = raft.close().then(closed);

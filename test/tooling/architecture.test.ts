@@ -213,7 +213,7 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   // `rpc` reads certificate files.
   'node:fs/promises': ['rpc', 'storage', 'codegen', 'cli'],
   // CRC-32 of records and of messages between nodes.
-  'node:zlib': ['storage', 'host', 'collections'],
+  'node:zlib': ['storage', 'host', 'backup', 'collections'],
   // A server derives its limit for the arguments of users from that of the heap.
   'node:v8': ['heap', 'sandbox', 'server', 'monitoring', 'codegen'],
   'node:vm': ['sandbox', 'server', 'node'],

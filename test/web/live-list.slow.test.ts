@@ -2,7 +2,6 @@ import { type LiveListState, useCommand, useLiveList } from '@decoraft/react';
 import type { StateMachine } from 'decoraft';
 import { type Cluster, createLiveList, findCluster, type LiveQuery, Secret } from 'decoraft/client';
 import type { ListPage } from 'decoraft/generated/client';
-import { createDeferred } from 'decoraft/internal/base';
 import { entities } from 'decoraft/server';
 import { describe, expect, expectTypeOf, it, onTestFinished, vi } from 'vitest';
 import { Order } from '../toolkit/state-machine/indexes/generated/operations.js';
@@ -169,8 +168,8 @@ describe.each(Object.entries(SOURCES))('an optimistic update of a list of %s', (
 
   it('is undone when its command fails, while another one is pending', async () => {
     const { awaitResult, cluster, expectShown, list, source } = await open();
-    const refused = createDeferred<void>();
-    const accepted = createDeferred<void>();
+    const refused = Promise.withResolvers<void>();
+    const accepted = Promise.withResolvers<void>();
     void list.current.run([], [50], refused.promise);
     void list.current.run([15], [], accepted.promise);
     await expectShown(list, [10, 15, 20, 30, 40, 60]);

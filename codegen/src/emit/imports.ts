@@ -84,8 +84,7 @@ export class Imports {
     { exportedName, wanted, isType }: { exportedName: string; wanted: string; isType: boolean },
   ): string {
     const specifier = isAbsolute(from) ? this.getSpecifier(from) : from;
-    const module = this.#modules.get(specifier) ?? new Map<string, Imported>();
-    this.#modules.set(specifier, module);
+    const module = this.#modules.getOrInsertComputed(specifier, () => new Map());
     const known = module.get(exportedName);
     if (known) return known.localName;
     let localName = wanted;

@@ -1,3 +1,4 @@
+import { diff } from 'node:util';
 import { unreachable } from 'decoraft/internal/base';
 import {
   type GenerateResult,
@@ -12,17 +13,15 @@ import type { Terminal } from './command.js';
 /** Lines shown of each side of a hunk. */
 const MAX_SHOWN_LINES = 5;
 const MAX_SHOWN_HUNKS = 5;
-/**
- * Above this product of line counts, the whole difference is one hunk: the table would take too much memory.
- */
-const MAX_LINE_PAIRS = 4_000_000;
+/** Above this sum of line counts, the whole difference is one hunk: the memory of `diff` grows with its square. */
+const MAX_COMPARED_LINES = 4_000;
 
 /** Consecutive lines in which two texts differ. */
 interface Hunk {
   /** First line in the text on disk, from 0. */
   readonly line: number;
-  readonly removed: readonly string[];
-  readonly added: readonly string[];
+  readonly removed: string[];
+  readonly added: string[];
 }
 
 /** Describes how two texts differ, abbreviated. `-` marks lines of `actual`, the text on disk. */
@@ -52,59 +51,24 @@ function diffLines(before: readonly string[], after: readonly string[]): readonl
   const end = countCommonPrefix(before.slice(start).toReversed(), after.slice(start).toReversed());
   const removed = before.slice(start, before.length - end);
   const added = after.slice(start, after.length - end);
-  if (removed.length * added.length > MAX_LINE_PAIRS) return [{ line: start, removed, added }];
-  return diffByCommonLines(removed, added).map((hunk) => ({ ...hunk, line: start + hunk.line }));
+  if (removed.length + added.length > MAX_COMPARED_LINES) return [{ line: start, removed, added }];
+  const hunks: Hunk[] = [];
+  let line = start;
+  for (const [operation, text] of diff(removed, added)) {
+    if (operation !== 0) {
+      const last = hunks.at(-1);
+      if (!last || last.line + last.removed.length < line) hunks.push({ line, removed: [], added: [] });
+      // 1 marks a line that only the first list has, and -1 one that only the second has.
+      hunks.at(-1)![operation === 1 ? 'removed' : 'added'].push(text);
+    }
+    if (operation !== -1) line += 1;
+  }
+  return hunks;
 }
 
 function countCommonPrefix(left: readonly string[], right: readonly string[]): number {
   const at = left.findIndex((line, position) => line !== right[position]);
   return at === -1 ? left.length : at;
-}
-
-/** Returns the lines outside the longest common subsequence. */
-function diffByCommonLines(before: readonly string[], after: readonly string[]): readonly Hunk[] {
-  const common = buildCommonLengthTable(before, after);
-  const hunks: Hunk[] = [];
-  let left = 0;
-  let right = 0;
-  while (left < before.length || right < after.length) {
-    const fromLeft = left;
-    const fromRight = right;
-    while ((left < before.length || right < after.length) && !areEqual(before[left], after[right])) {
-      const withoutLeft = common[left + 1]?.[right] ?? -1;
-      const withoutRight = common[left]?.[right + 1] ?? -1;
-      if (left < before.length && (right === after.length || withoutLeft >= withoutRight)) left++;
-      else right++;
-    }
-    const removed = before.slice(fromLeft, left);
-    const added = after.slice(fromRight, right);
-    if (removed.length + added.length > 0) hunks.push({ line: fromLeft, removed, added });
-    while (left < before.length && areEqual(before[left], after[right])) {
-      left++;
-      right++;
-    }
-  }
-  return hunks;
-}
-
-/** False at the end of either text. */
-function areEqual(left: string | undefined, right: string | undefined): boolean {
-  return left !== undefined && left === right;
-}
-
-/**
- * `table[i][j]` is the length of the longest common subsequence of `before.slice(i)` and `after.slice(j)`.
- */
-function buildCommonLengthTable(before: readonly string[], after: readonly string[]): readonly Uint32Array[] {
-  const table = Array.from({ length: before.length + 1 }, () => new Uint32Array(after.length + 1));
-  for (let left = before.length - 1; left >= 0; left--) {
-    for (let right = after.length - 1; right >= 0; right--) {
-      table[left]![right] = areEqual(before[left], after[right])
-        ? table[left + 1]![right + 1]! + 1
-        : Math.max(table[left + 1]![right]!, table[left]![right + 1]!);
-    }
-  }
-  return table;
 }
 
 function shorten(lines: readonly string[], sign: string): readonly string[] {

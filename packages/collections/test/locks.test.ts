@@ -107,9 +107,7 @@ class PlainLocks {
   readonly lines = new Map<string, { who: number; requestId: number }[]>();
 
   of(name: string) {
-    const line = this.lines.get(name) ?? [];
-    this.lines.set(name, line);
-    return line;
+    return this.lines.getOrInsert(name, []);
   }
 
   leave(isGone: (one: { who: number; requestId: number }) => boolean): void {

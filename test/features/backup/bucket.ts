@@ -25,8 +25,7 @@ export class Bucket implements ObjectStore {
 
   async put(key: string, data: AsyncIterable<Uint8Array>, options?: Parameters<ObjectStore['put']>[2]) {
     await this.#request(key, options?.signal);
-    const chunks: Uint8Array[] = [];
-    for await (const chunk of data) chunks.push(chunk);
+    const chunks = await Array.fromAsync(data);
     this.objects.set(key, Buffer.concat(chunks).subarray(0, this.cuts?.test(key) ? -1 : undefined));
   }
 

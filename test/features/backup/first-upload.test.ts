@@ -6,8 +6,7 @@ import { Bucket } from './bucket.js';
 it('a backup is a problem until its first snapshot has arrived, also if no upload has failed', async () => {
   const to = new Bucket();
   const put = to.put.bind(to);
-  let arrive!: () => void;
-  const arrival = new Promise<void>((resolve) => (arrive = resolve));
+  const { promise: arrival, resolve: arrive } = Promise.withResolvers<void>();
   vi.spyOn(to, 'put').mockImplementation((...args) => arrival.then(() => put(...args)));
   const cluster = await VirtualCluster.start({}, { backup: () => ({ to }) });
   onTestFinished(() => cluster.close());

@@ -1,6 +1,7 @@
 import { GroupBackup } from 'decoraft/internal/features/backup';
-import { crc32, openObjectStore } from 'decoraft/internal/storage';
+import { openObjectStore } from 'decoraft/internal/storage';
 import { pathToFileURL } from 'node:url';
+import { crc32 } from 'node:zlib';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { Counter } from '../../../examples/counter/src/counter.machine.js';
 import { Workspace } from '../../../packages/cli/test/command.js';

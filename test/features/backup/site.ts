@@ -57,8 +57,7 @@ class Mount implements ObjectStore {
 }
 
 async function readAll(chunks: AsyncIterable<Uint8Array>): Promise<Uint8Array> {
-  const all: Uint8Array[] = [];
-  for await (const chunk of chunks) all.push(chunk);
+  const all = await Array.fromAsync(chunks);
   return concatBytes(all);
 }
 

@@ -8,7 +8,6 @@ import {
   NamedSubscription,
   skipNamedEvent,
 } from 'decoraft/client';
-import { createDeferred } from 'decoraft/internal/base';
 import { decodeSnapshotHead, hashSnapshot } from 'decoraft/internal/state-machine';
 import { Readable } from 'node:stream';
 import { describe, expect, expectTypeOf, it } from 'vitest';
@@ -165,7 +164,7 @@ it('repeats a batch whose handler does not return, and aborts its signal', async
 it('a drain waits for the running batch, and the standby continues without a repetition', async () => {
   const { book, cluster } = await startLedgers();
   const [one, other] = [await cluster.connect(), await cluster.connect()];
-  const release = createDeferred<void>();
+  const release = Promise.withResolvers<void>();
   const active = consumeBookings(one, { batchSize: 2, handle: () => release.promise });
   await cluster.pass(200);
   const standby = consumeBookings(other);
@@ -194,7 +193,7 @@ it('a consumer that is cut off is fenced before the standby takes over, and then
     },
   });
   const contexts: EventBatchContext[] = [];
-  const release = createDeferred<void>();
+  const release = Promise.withResolvers<void>();
   const deposed = consumeBookings(
     await cluster.connect({ transport, sessionTimeoutMs: 5_000, logger: QUIET }),
     {

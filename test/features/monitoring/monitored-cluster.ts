@@ -1,6 +1,6 @@
 import { CronJobs, Queues } from '@decoraft/collections';
 import { Queue } from '@decoraft/collections/client';
-import { type Clock, createDeferred, type Deferred, sleep } from 'decoraft/internal/base';
+import { type Clock, sleep } from 'decoraft/internal/base';
 import type { Monitor } from 'decoraft/internal/features/monitoring';
 import type { HostSettings } from 'decoraft/internal/host';
 import type { Disk } from 'decoraft/internal/storage';
@@ -22,10 +22,10 @@ class TroubledDisk {
   /** Whether the node's own gauge also receives {@link freeBytes}. */
   isGauged = false;
   readonly files = new SimulatedDisk();
-  #stall: Deferred<void> | undefined;
+  #stall: PromiseWithResolvers<void> | undefined;
 
   stall(): void {
-    this.#stall = createDeferred();
+    this.#stall = Promise.withResolvers();
   }
 
   resume(): void {

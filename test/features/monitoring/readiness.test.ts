@@ -1,4 +1,4 @@
-import { createDeferred, DecoraftError } from 'decoraft/internal/base';
+import { DecoraftError } from 'decoraft/internal/base';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { VirtualCluster } from '../../support/virtual-cluster.js';
 import { IDS, startMonitored } from './monitored-cluster.js';
@@ -73,7 +73,7 @@ describe('a node stays unready', { tags: 'slow' }, () => {
   it('while it loads a replica, although the group has no leader without that replica', async () => {
     const { cluster, restart } = await startPlacing();
     await restart('b', fail);
-    const loaded = createDeferred<void>();
+    const loaded = Promise.withResolvers<void>();
     onTestFinished(() => loaded.resolve());
     // The start of the node would wait for a first attempt that is only slow.
     const attempts = [() => Promise.reject(new DecoraftError('Unavailable', 'try again'))];

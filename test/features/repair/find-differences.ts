@@ -38,9 +38,7 @@ export async function findDifferences(
   });
   try {
     await replay.advance([{ chain, after, last: all.length }]);
-    const found: KeyDifference[] = [];
-    for await (const difference of replay.compare()) found.push(difference);
-    return found;
+    return await Array.fromAsync(replay.compare());
   } finally {
     await replay.close();
   }

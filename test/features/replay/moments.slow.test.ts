@@ -57,8 +57,7 @@ async function expectRefusal(options: Partial<RestoreOptions>, code: string, mes
 }
 
 async function hash(chunks: AsyncIterable<Uint8Array>): Promise<string> {
-  const all = [];
-  for await (const chunk of chunks) all.push(chunk);
+  const all = await Array.fromAsync(chunks);
   return hash128(Buffer.concat(all));
 }
 

@@ -64,8 +64,7 @@ it('the command line splits, and then shows, calls and backs up the parts', { ta
   );
 
   const watched: string[] = [];
-  let stop = (): void => undefined;
-  const stopped = new Promise<void>((resolve) => (stop = resolve));
+  const { promise: stopped, resolve: stop } = Promise.withResolvers<void>();
   const watching = decoraft(`machine watch --group chat rooms.onPosted ${MOVES}`, stopped, watched);
   await expect.poll(() => watched).toHaveLength(1);
   expect(await decoraft(`call --group chat rooms.post ${MOVES} after`)).toBe('0: 2');

@@ -89,9 +89,7 @@ export class SplitCluster extends VirtualCluster {
 export const getRooms = (cluster: Cluster) => RoomClient.entities(cluster, 'rooms');
 
 export async function collect<Item>(items: AsyncIterable<Item>): Promise<Item[]> {
-  const all: Item[] = [];
-  for await (const item of items) all.push(item);
-  return all;
+  return Array.fromAsync(items);
 }
 
 export const count = (length: number): string[] => Array.from({ length }, (_, at) => String(at));

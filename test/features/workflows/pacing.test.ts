@@ -1,4 +1,3 @@
-import { createDeferred } from 'decoraft/internal/base';
 import { createSecret, createToken, entities } from 'decoraft/server';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { defineRelease } from '../../support/releases.js';
@@ -28,7 +27,7 @@ it('a user can read its runs while their service steps use up its quota of work'
   });
   const ada = await cluster.connect({ token: await createToken({ secret, id: 'ada' }) });
   const { server } = cluster.assembled('a');
-  const responses = createDeferred<string>();
+  const responses = Promise.withResolvers<string>();
   const charge = vi.spyOn(gateway, 'charge').mockReturnValue(responses.promise);
   const scripts = ScriptClient.entities(ada, 'scripts');
   const ids = Array.from({ length: 32 }, (_, at) => `${at}`);

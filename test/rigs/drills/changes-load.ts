@@ -149,8 +149,7 @@ export class Load {
   }
 
   async #assertKeys(machine: string, expected: Iterable<string>): Promise<void> {
-    const stored: string[] = [];
-    for await (const key of this.#open(machine).keys()) stored.push(key);
+    const stored = await Array.fromAsync(this.#open(machine).keys());
     deepStrictEqual({ [machine]: stored.toSorted() }, { [machine]: [...new Set(expected)].toSorted() });
   }
 

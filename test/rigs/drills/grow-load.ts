@@ -72,8 +72,7 @@ export class EntityLoad {
       return (await Promise.all(reads)).reduce((sum, each) => sum + each) === ACCOUNTS * FIRST_BALANCE;
     });
     await callEach(0, this.#size, IN_FLIGHT, (at) => this.#verifyRoom(cluster, at));
-    const keys: string[] = [];
-    for await (const key of RoomClient.entities(cluster, 'rooms', VERIFYING).keys()) keys.push(key);
+    const keys = await Array.fromAsync(RoomClient.entities(cluster, 'rooms', VERIFYING).keys());
     deepStrictEqual(keys, Array.from({ length: this.#size }, (_, at) => `room-${at}`).toSorted());
     const acknowledged = [...this.#sent.values()].flat().filter((sent) => sent.isAcknowledged);
     const messages = acknowledged.filter(({ text }) => text.includes(':')).length;

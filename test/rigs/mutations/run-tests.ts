@@ -48,7 +48,7 @@ export async function runTests(
     '--reporter=json',
     `--outputFile=${output}`,
     isFirstTier ? '--project=fast' : '--project=!long',
-    ...(title === undefined ? [] : [`--testNamePattern=${title.replaceAll(/[$()*+.?[\\\]^{|}]/g, '\\$&')}`]),
+    ...(title === undefined ? [] : [`--testNamePattern=${RegExp.escape(title)}`]),
   ];
   // The mutation is only in the built files, so vitest must not build them again.
   const env = { ...process.env, DECORAFT_TEST_KEEP_BUILD: '1' };

@@ -25,7 +25,7 @@ export function findUnfinished(evidence: Evidence): readonly string[] {
 
 /** Returns the violations that further waiting cannot fix. */
 export function findViolations(evidence: Evidence): readonly string[] {
-  const beliefs = groupBy(getBeliefs(evidence), ({ lock }) => lock);
+  const beliefs = Map.groupBy(getBeliefs(evidence), ({ lock }) => lock);
   return [
     ...select(evidence, 'bug').map((bug) => `${bug.worker} at ${formatTime(bug.atMs)}: ${bug.message}`),
     ...checkItems(evidence),
@@ -61,7 +61,7 @@ function* findMissingRuns(evidence: Evidence): Iterable<string> {
 }
 
 function* findIdleWorkers({ calmMs, entries }: Evidence): Iterable<string> {
-  for (const [worker, own] of groupBy(entries, (entry) => entry.worker)) {
+  for (const [worker, own] of Map.groupBy(entries, (entry) => entry.worker)) {
     for (const kind of ['enqueued', 'delivered', 'forwarded', 'runEnded', 'granted']) {
       if (own.some((entry) => entry.kind === kind && entry.atMs > calmMs)) continue;
       yield `${worker} has recorded no '${kind}' since the last fault`;
@@ -70,7 +70,7 @@ function* findIdleWorkers({ calmMs, entries }: Evidence): Iterable<string> {
 }
 
 function* checkItems(evidence: Evidence): Iterable<string> {
-  const forwarded = groupBy(select(evidence, 'forwarded'), ({ key }) => key);
+  const forwarded = Map.groupBy(select(evidence, 'forwarded'), ({ key }) => key);
   for (const [key, arrivals] of forwarded) {
     if (new Set(arrivals.map(({ id }) => id)).size > 1) yield `item ${key} was forwarded more than once`;
   }
@@ -78,7 +78,7 @@ function* checkItems(evidence: Evidence): Iterable<string> {
     const waitMs = (forwarded.get(key)?.[0]?.atMs ?? atMs) - atMs;
     if (waitMs > STUCK_MS) yield `item ${key} was stuck for ${formatTime(waitMs)}`;
   }
-  for (const [key, deliveries] of groupBy(select(evidence, 'delivered'), (entry) => entry.key)) {
+  for (const [key, deliveries] of Map.groupBy(select(evidence, 'delivered'), (entry) => entry.key)) {
     for (const [before, after] of toPairs(deliveries.toSorted((a, b) => a.attempt - b.attempt))) {
       if (after.attempt === before.attempt) yield `attempt ${after.attempt} of item ${key} started twice`;
       else if (after.token <= before.token) yield `the receipts of item ${key} do not rise`;
@@ -90,7 +90,7 @@ function* checkRuns(evidence: Evidence): Iterable<string> {
   for (const { dueMs, job, lateMs } of select(evidence, 'runEnded')) {
     if (lateMs > STUCK_MS) yield `job ${job} for ${dueMs} was stuck for ${formatTime(lateMs)}`;
   }
-  for (const [job, starts] of groupBy(select(evidence, 'runStarted'), (entry) => entry.job)) {
+  for (const [job, starts] of Map.groupBy(select(evidence, 'runStarted'), (entry) => entry.job)) {
     for (const [before, after] of toPairs(
       starts.toSorted((a, b) => a.dueMs - b.dueMs || a.attempt - b.attempt),
     )) {
@@ -117,7 +117,7 @@ interface Belief extends Period {
 
 function getBeliefs({ entries, nowMs }: Evidence): readonly Belief[] {
   const beliefs: Belief[] = [];
-  for (const [worker, own] of groupBy(entries, (entry) => entry.worker)) {
+  for (const [worker, own] of Map.groupBy(entries, (entry) => entry.worker)) {
     const pauses: Period[] = [];
     const open = new Set<Belief>();
     for (const entry of own) {
@@ -179,19 +179,6 @@ function measureOutside(period: Period, holes: readonly Period[]): number {
     cursorMs = Math.max(cursorMs, toMs);
   }
   return totalMs + Math.max(0, period.toMs - cursorMs);
-}
-
-export function groupBy<Value>(
-  values: readonly Value[],
-  getKey: (value: Value) => string,
-): Map<string, Value[]> {
-  const groups = new Map<string, Value[]>();
-  for (const value of values) {
-    const group = groups.get(getKey(value));
-    if (group) group.push(value);
-    else groups.set(getKey(value), [value]);
-  }
-  return groups;
 }
 
 function toPairs<Value>(values: readonly Value[]): (readonly [Value, Value])[] {

@@ -16,15 +16,7 @@ import { Nodes } from '../blackbox/cluster.js';
 import { FaultyNetwork } from '../blackbox/network/faulty-network.js';
 import { monotonicMs } from '../blackbox/processes/monotonic.js';
 import { freePeers, NodeProcess, until } from '../../support/node-process.js';
-import {
-  type Evidence,
-  findUnfinished,
-  findViolations,
-  formatTime,
-  groupBy,
-  select,
-  STUCK_MS,
-} from './checks.js';
+import { type Evidence, findUnfinished, findViolations, formatTime, select, STUCK_MS } from './checks.js';
 import { Faults } from './faults.js';
 import { type Entry, openJournal, readJournal } from './journal.js';
 import { JOBS, QUEUES, WORKERS } from './workload.js';
@@ -112,7 +104,7 @@ async function findLeftovers(beforeMs: number): Promise<readonly string[]> {
 
 function printSummary(entries: readonly Entry[]): void {
   const tally = (names: readonly string[]): string =>
-    [...groupBy(names.toSorted(), String)].map(([name, { length }]) => `${length} ${name}`).join('; ');
+    [...Map.groupBy(names.toSorted(), String)].map(([name, { length }]) => `${length} ${name}`).join('; ');
   const latestMs = select({ entries }, 'runEnded').reduce((most, { lateMs }) => Math.max(most, lateMs), 0);
   console.log(`faults: ${tally(faults.injected.map(({ name }) => name))}; ${nodes.elections} elections`);
   console.log(`journal: ${tally(entries.map(({ kind }) => kind))}`);

@@ -9,7 +9,7 @@ export class Activity {
 
   note(feature: string, atMs: number): void {
     const slice = Math.floor(atMs / SLICE_MS);
-    this.#slices.set(slice, (this.#slices.get(slice) ?? new Set<string>()).add(feature));
+    this.#slices.getOrInsertComputed(slice, () => new Set()).add(feature);
   }
 
   /** Includes the pair of each active feature with itself. */

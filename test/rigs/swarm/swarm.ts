@@ -161,8 +161,7 @@ export class Swarm {
   }
 
   #count(situation: string, subject: string): void {
-    const subjects = this.#subjectsBySituation.get(situation) ?? new Set();
-    this.#subjectsBySituation.set(situation, subjects.add(subject));
+    this.#subjectsBySituation.getOrInsertComputed(situation, () => new Set()).add(subject);
   }
 
   get #nowMs(): number {

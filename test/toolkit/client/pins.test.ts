@@ -8,7 +8,7 @@ import {
   RateLimiter,
   StaleReceipt,
 } from '@decoraft/collections/client';
-import { createDeferred, noopLogger } from 'decoraft/internal/base';
+import { noopLogger } from 'decoraft/internal/base';
 import { describe, expect, it } from 'vitest';
 import { BillClient } from '../../features/erasure/generated/bill.client.js';
 import { catchError, startSite } from './site.js';
@@ -17,7 +17,7 @@ const QUIET = { logger: { ...noopLogger } };
 
 /** Work that runs until the test finishes it. */
 function createWork() {
-  const { promise, resolve: finish } = createDeferred<string>();
+  const { promise, resolve: finish } = Promise.withResolvers<string>();
   const signals: AbortSignal[] = [];
   const run = ({ signal }: Pick<Flight, 'signal'>): Promise<string> => {
     signals.push(signal);

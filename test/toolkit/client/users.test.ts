@@ -1,6 +1,5 @@
 import { Lock } from '@decoraft/collections/client';
 import { DecoraftError, type Interceptor } from 'decoraft/client';
-import { createDeferred } from 'decoraft/internal/base';
 import { describe, expect, it } from 'vitest';
 import { CounterClient } from '../../../examples/counter/src/generated/counter.client.js';
 import { GreeterClient } from '../service/generated/greeter.client.js';
@@ -72,7 +71,7 @@ describe.each(['opaque', 'JWT'] as const)('with %s tokens', (kind) => {
 
   it('calls during refreshToken() run as the new user, in order, unless they have ended', async () => {
     const { cluster, issue, login, notes, page, readNotes } = await startSite(kind);
-    const token = createDeferred<string>();
+    const token = Promise.withResolvers<string>();
     login.respond = () => token.promise;
     const calls = Promise.all([page.refreshToken(), notes.add('one'), notes.add('two')]);
     const late = await cluster.during(catchError(notes.with({ timeoutMs: 100 }).add('late')));
@@ -128,7 +127,7 @@ it('a query is not sent over the connection that reveals the next user', async (
 });
 
 it('an interceptor cannot carry a command over to the next user', async () => {
-  const gate = createDeferred<void>();
+  const gate = Promise.withResolvers<void>();
   const delay: Interceptor = (next) => async (request) => {
     await gate.promise;
     return next(request);
@@ -166,7 +165,7 @@ it("the next user's first command opens a session", async () => {
 
 it('a late token of the former user is ignored', async () => {
   const { cluster, issue, login, notes, page, resets, setUser } = await startSite();
-  const late = createDeferred<string>();
+  const late = Promise.withResolvers<string>();
   login.respond = () => late.promise;
   const first = page.refreshToken();
   const adding = catchError(notes.add('piano'));

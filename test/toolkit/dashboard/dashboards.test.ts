@@ -1,6 +1,5 @@
 import { createDashboard, type Dashboard, type DashboardSubject } from 'decoraft';
 import { defineOperations } from 'decoraft/generated/server';
-import { createDeferred, type Deferred } from 'decoraft/internal/base';
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import { runPromtool } from '../../features/monitoring/promtool.js';
@@ -150,10 +149,10 @@ describe('a faulty dashboard', () => {
 
 describe('a large dashboard', () => {
   it('finishes a slow survey in the background, and runs one at a time', async () => {
-    const gates: Deferred<void>[] = [];
+    const gates: PromiseWithResolvers<void>[] = [];
     const { metrics, problems, world } = await startCustom({
       async *survey() {
-        const gate = createDeferred<void>();
+        const gate = Promise.withResolvers<void>();
         const round = gates.push(gate);
         await gate.promise;
         yield { name: 'last', problems: [{ tone: 'bad', message: `round ${round}` }] };

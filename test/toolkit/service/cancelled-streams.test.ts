@@ -2,7 +2,6 @@
 import { Locks } from '@decoraft/collections';
 import { Lock } from '@decoraft/collections/client';
 import { type CallOptions, type Cluster, createLiveList } from 'decoraft/client';
-import { createDeferred } from 'decoraft/internal/base';
 import type { ServerInterceptor } from 'decoraft/internal/rpc/server';
 import { Observer } from 'decoraft/membership';
 import { describe, expect, it, onTestFinished } from 'vitest';
@@ -217,7 +216,7 @@ describe('a stream ends', () => {
 
   it('a subscription that it opens after it was cancelled', async () => {
     const { cancelMany, cluster, counter, countOpen, feed, ping } = await start();
-    const resume = createDeferred<void>();
+    const resume = Promise.withResolvers<void>();
     feed.onFollow = async function* () {
       await resume.promise;
       yield* counter.onChanged();
@@ -252,7 +251,7 @@ describe('a stream does not end', () => {
   it('subscriptions with their own signal, those that their callbacks open, or a command', async () => {
     const { cancelMany, cluster, counter, countOpen, feed } = await start();
     const own = counter.with({ signal: new AbortController().signal });
-    const resume = createDeferred<void>();
+    const resume = Promise.withResolvers<void>();
     feed.onFollow = async function* () {
       await own.onChanged(() => void counter.onChanged());
       own.live.current().subscribe(() => {});
@@ -275,8 +274,8 @@ describe('a stream does not end', () => {
 
   it('a connection that it has opened, or the subscriptions of its listeners and workers', async () => {
     const { cluster, connectBackend, counter, countOpen, feed, open } = await start();
-    const connected = createDeferred<Cluster>();
-    const resume = createDeferred<void>();
+    const connected = Promise.withResolvers<Cluster>();
+    const resume = Promise.withResolvers<void>();
     feed.onFollow = async function* () {
       const connection = await connectBackend();
       connected.resolve(connection);
@@ -358,7 +357,7 @@ describe('a cancelled stream', () => {
   it.each(Object.entries(WORKERS))('counts while it works %s', async (_name, worker) => {
     const rig = await start();
     const { cluster, feed, page, ping } = rig;
-    const work = createDeferred<void>();
+    const work = Promise.withResolvers<void>();
     feed.onFollow = () => worker(rig, work.promise);
     for (let count = 0; count < QUOTA; count++) {
       const items = new FeedClient(page, 'feed').follow()[Symbol.asyncIterator]();

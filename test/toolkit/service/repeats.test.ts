@@ -1,6 +1,5 @@
 /** An error tells a caller to repeat the call of a service only if the method has not run. */
 import { DecoraftError, type ErrorCode } from 'decoraft/client';
-import { createDeferred } from 'decoraft/internal/base';
 import type { ServerInterceptor } from 'decoraft/internal/rpc/server';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { createRequest, EventReader, readReply, STREAM } from '../../features/http/support.js';
@@ -136,7 +135,7 @@ describe('an error of an interceptor', () => {
   );
 
   it('keeps a method from starting that another interceptor has delayed', async () => {
-    const resume = createDeferred<void>();
+    const resume = Promise.withResolvers<void>();
     const delay: ServerInterceptor = (next) => async (request) => {
       await resume.promise;
       return next(request);

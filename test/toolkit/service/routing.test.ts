@@ -1,6 +1,6 @@
 /** The node to which a client sends the call of a service. */
 import { DecoraftError } from 'decoraft/client';
-import { createDeferred, sleep } from 'decoraft/internal/base';
+import { sleep } from 'decoraft/internal/base';
 import { expect, it, onTestFinished } from 'vitest';
 import { FaultyLinks } from '../../support/faulty-links.js';
 import { VirtualCluster } from '../../support/virtual-cluster.js';
@@ -76,7 +76,7 @@ it('a host that was paused completes its calls, and receives new ones again', as
 
 it('a slow method costs its host neither its connection nor its share of the calls', async () => {
   const { client, cluster, connection, countRuns, feeds } = await start();
-  const done = createDeferred<void>();
+  const done = Promise.withResolvers<void>();
   const direct = new FeedClient(connection.node(cluster.address('c')), 'feed');
   feeds.c.onRun = () => done.promise;
   const slow = direct.run();

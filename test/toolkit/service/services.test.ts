@@ -36,12 +36,6 @@ async function greeting(options: CallOptions = {}) {
   return { service, server, cluster, greeter: new GreeterClient(cluster, 'greeter', options) };
 }
 
-async function collect<Item>(items: AsyncIterable<Item>): Promise<Item[]> {
-  const all: Item[] = [];
-  for await (const item of items) all.push(item);
-  return all;
-}
-
 async function* from<Item>(items: Iterable<Item>, onEnd?: () => void): AsyncGenerator<Item> {
   try {
     for (const item of items) {
@@ -83,8 +77,8 @@ describe('a service', () => {
   it('returns a new stream for each loop', async () => {
     const { greeter } = await greeting();
     const numbers = greeter.count(3);
-    expect(await collect(numbers)).toEqual([1, 2, 3]);
-    expect(await collect(numbers)).toEqual([1, 2, 3]);
+    expect(await Array.fromAsync(numbers)).toEqual([1, 2, 3]);
+    expect(await Array.fromAsync(numbers)).toEqual([1, 2, 3]);
   });
 
   it('accepts a stream', async () => {
@@ -110,7 +104,7 @@ describe('a service', () => {
     const { cluster } = await greeting();
     const greeter = cluster.service('greeter');
     expect(await greeter.call('greet', ['Ada'])).toBe('hello Ada');
-    expect(await collect(greeter.stream('count', [2]))).toEqual([1, 2]);
+    expect(await Array.fromAsync(greeter.stream('count', [2]))).toEqual([1, 2]);
   });
 
   it('has an instance on every node, and each can be called', async () => {
@@ -215,7 +209,9 @@ describe('an invalid call is rejected before it reaches the handler', () => {
       const { cluster } = await greeting();
       const client = new GreeterClient(cluster, name as string);
       expect(await catchMessage(client.greet('Ada'))).toMatch(/^InvalidArgument: invalid service /);
-      expect(await catchMessage(collect(client.count(1)))).toMatch(/^InvalidArgument: invalid service /);
+      expect(await catchMessage(Array.fromAsync(client.count(1)))).toMatch(
+        /^InvalidArgument: invalid service /,
+      );
     },
   );
 
@@ -224,10 +220,10 @@ describe('an invalid call is rejected before it reaches the handler', () => {
     const unknown = /^Unimplemented: greeter\.dance: service 'greeter' has no method with the ID \d+$/;
     const missing = /^Unimplemented: missing\.(dance|sum): this server has no service with the ID \d+$/;
     expect(await catchMessage(cluster.service('greeter').call('dance'))).toMatch(unknown);
-    expect(await catchMessage(collect(cluster.service('greeter').stream('dance')))).toMatch(unknown);
+    expect(await catchMessage(Array.fromAsync(cluster.service('greeter').stream('dance')))).toMatch(unknown);
     expect(await catchMessage(cluster.service('missing').call('dance'))).toMatch(missing);
     expect(await catchMessage(new GreeterClient(cluster, 'missing').sum(from([1])))).toMatch(missing);
-    const stream = collect(cluster.service('greeter').stream('greet', ['Ada']));
+    const stream = Array.fromAsync(cluster.service('greeter').stream('greet', ['Ada']));
     expect(await catchMessage(stream)).toMatch(/^(Unimplemented|InvalidArgument): /);
   });
 
@@ -300,7 +296,7 @@ describe('an abandoned stream', () => {
 
   it('ends in the handler at its deadline, if it has one', async () => {
     const { greeter, service } = await greeting();
-    expect(await catchMessage(collect(greeter.with({ timeoutMs: 1_000 }).wait()))).toContain(
+    expect(await catchMessage(Array.fromAsync(greeter.with({ timeoutMs: 1_000 }).wait()))).toContain(
       'DeadlineExceeded',
     );
     await until(() => service.seen.includes('waited'));
@@ -363,7 +359,7 @@ describe('an abandoned stream', () => {
       throw new TypeError('my own');
     }
     await expect(greeter.sum(broken())).rejects.toThrow(new TypeError('my own'));
-    await expect(collect(greeter.tenants(broken()))).rejects.toThrow(new TypeError('my own'));
+    await expect(Array.fromAsync(greeter.tenants(broken()))).rejects.toThrow(new TypeError('my own'));
   });
 });
 
@@ -373,7 +369,9 @@ describe('the context of a call', () => {
     const users = Array.from({ length: 20 }, (_, at) => `user ${at}`);
     const answers = await Promise.all(users.map((user) => greeter.with({ metadata: { user } }).whoAsks()));
     expect(answers).toEqual(users.map((user) => [user, user]));
-    const streams = users.map((user) => collect(greeter.with({ metadata: { user } }).tenants(from([1, 2]))));
+    const streams = users.map((user) =>
+      Array.fromAsync(greeter.with({ metadata: { user } }).tenants(from([1, 2]))),
+    );
     expect(await Promise.all(streams)).toEqual(users.map((user) => [`1 ${user}`, `2 ${user}`]));
   });
 
@@ -415,7 +413,7 @@ describe('a client interceptor', () => {
     const cluster = await open([await serve({ greeter: new Greeter() })], [louder]);
     const greeter = new GreeterClient(cluster, 'greeter');
     expect(await greeter.greet('Ada')).toBe('hello Ada');
-    expect(await collect(greeter.count(2))).toEqual(['1!', '2!']);
+    expect(await Array.fromAsync(greeter.count(2))).toEqual(['1!', '2!']);
     expect(await greeter.sum(from([1, 2]))).toBe(3);
     expect(notifications).toEqual([
       'service greeter.greet(Ada)',

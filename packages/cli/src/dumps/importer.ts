@@ -152,8 +152,8 @@ export class Importer {
   }
 
   #leaveOut(table: string, reason: string, count = 1): void {
-    const counts = this.#leftOut.get(table) ?? new Map<string, number>();
-    this.#leftOut.set(table, counts.set(reason, (counts.get(reason) ?? 0) + count));
+    const counts = this.#leftOut.getOrInsertComputed(table, () => new Map());
+    counts.set(reason, (counts.get(reason) ?? 0) + count);
   }
 
   /** From the first call on, the import remembers the kept instances of this machine. */
@@ -286,8 +286,8 @@ export class Importer {
   }
 
   #count(table: string, outcome: Outcome, count: number): void {
-    const counts = this.#counts.get(table) ?? new Map<Outcome, number>();
-    this.#counts.set(table, counts.set(outcome, (counts.get(outcome) ?? 0) + count));
+    const counts = this.#counts.getOrInsertComputed(table, () => new Map());
+    counts.set(outcome, (counts.get(outcome) ?? 0) + count);
   }
 
   #addProblem(place: string, problem: string): void {

@@ -8,7 +8,7 @@
  * JSON is the last resort, because DuckDB sorts it as text. VARIANT is not used: `sum` rounds its fractions.
  */
 import type * as DuckDb from '@duckdb/node-api';
-import { toWellFormed, unreachable } from 'decoraft/internal/base';
+import { unreachable } from 'decoraft/internal/base';
 import {
   type Cells,
   COLUMN,
@@ -184,7 +184,7 @@ export class Shape {
   }
 
   #createScalarType(library: Library, kind: string): SqlType {
-    if (kind === 'string') return createLeafType(library.VARCHAR, toWellFormed);
+    if (kind === 'string') return createLeafType(library.VARCHAR, (text) => text.toWellFormed());
     if (kind === 'boolean') return createLeafType(library.BOOLEAN, Boolean);
     if (kind === 'bytes')
       return createLeafType(library.BLOB, (text) => library.blobValue(Buffer.from(text, 'base64')));

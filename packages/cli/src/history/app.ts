@@ -1,4 +1,4 @@
-import { createDeferred, getErrorMessage, rejectOnAbort } from 'decoraft/internal/base';
+import { getErrorMessage, rejectOnAbort } from 'decoraft/internal/base';
 import type { NodeMachines } from 'decoraft/internal/features/replay';
 import { existsSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -39,7 +39,7 @@ export async function loadApp(given: string | undefined, cwd: string, signal: Ab
   const importing = (import(url) as Promise<NodeMachines>).catch((cause: unknown) => {
     throw new Error(`cannot load ${name}: ${getErrorMessage(cause)}`, { cause });
   });
-  const ended = createDeferred<undefined>();
+  const ended = Promise.withResolvers<undefined>();
   const end = (): void => ended.resolve(undefined);
   let timer: NodeJS.Timeout | undefined;
   process.once('beforeExit', end);

@@ -102,17 +102,14 @@ async function requestOnce<Notice extends WaiterNotice, Response extends { reado
 ): Promise<WaitResult<Notice, Response> | undefined> {
   const requestId = session.createRequestId();
   let hasResponse = false;
-  let stop!: () => void;
-  let removeEndListener!: () => void;
+  const { promise: firstNotice, reject, resolve } = Promise.withResolvers<Notice>();
   // Subscribes before sending, because the notification may arrive before the response.
-  const firstNotice = new Promise<Notice>((resolve, reject) => {
-    stop = session.listen(requestId, (notice) => {
-      resolve(notice);
-      if (hasResponse) onLaterNotice?.(notice);
-      hasResponse = true;
-    });
-    removeEndListener = session.onEnd(reject);
+  const stop = session.listen(requestId, (notice) => {
+    resolve(notice);
+    if (hasResponse) onLaterNotice?.(notice);
+    hasResponse = true;
   });
+  const removeEndListener = session.onEnd(reject);
   firstNotice.catch(() => undefined);
   try {
     const first = await limit.race(

@@ -1,4 +1,4 @@
-import { createDeferred, createInstances, DecoraftError, runDisposer } from '../toolkit/base/index.js';
+import { createInstances, DecoraftError, runDisposer } from '../toolkit/base/index.js';
 import { DASHBOARD_SERVICE } from '../toolkit/dashboard/index.js';
 import { Dashboards } from '../toolkit/dashboard/server.js';
 import { GroupBackup } from '../features/backup/index.js';
@@ -147,7 +147,7 @@ export async function assembleNode(
   const raft = groups.add(DEFAULT_GROUP, { machines, membership, onFatal });
   onGroups?.(groups.all);
   const { clock } = ports;
-  const started = createDeferred<void>();
+  const started = Promise.withResolvers<void>();
   // The caller receives the reason of a failed start, and no service may be waiting.
   started.promise.catch(() => undefined);
   registerServices(server, services, started.promise);

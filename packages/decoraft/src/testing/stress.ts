@@ -1,4 +1,4 @@
-import { createDeferred, hasCode } from '../toolkit/base/index.js';
+import { hasCode } from '../toolkit/base/index.js';
 import { type Cluster, MachineClient, type Unsubscribe } from '../toolkit/client/index.js';
 import { MIN_MESSAGE_BYTES, REQUEST_HEADROOM_BYTES } from '../toolkit/protocol/index.js';
 import { cmd, defineOperations, event, qry, StateMachine, sub } from '../toolkit/state-machine/index.js';
@@ -81,7 +81,7 @@ class StressClient extends MachineClient {
    * report a gap.
    */
   async receiveLargeEvent({ name }: WorkloadContext, maxMessageBytes: number): Promise<void> {
-    const arrival = createDeferred<void>();
+    const arrival = Promise.withResolvers<void>();
     const stop = await (this.subscribe('onPublished', [name], () =>
       arrival.resolve(),
     ) as Promise<Unsubscribe>);

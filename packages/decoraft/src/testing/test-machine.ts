@@ -431,9 +431,7 @@ class MachineDriver implements TestMachineControls {
     this.#replica.subscriptions.localListener = {
       isObserved: () => true,
       take: (key, _position, value) => {
-        const values = this.#events.get(key) ?? [];
-        values.push(value);
-        this.#events.set(key, values);
+        this.#events.getOrInsert(key, []).push(value);
       },
       lost: (machine, operation, cause) => {
         const { name, operations } = this.#replica.machines.find(machine)!.active;

@@ -116,7 +116,7 @@ describe('clients', () => {
         workload: async (context) => {
           await countAndRead(context);
           const { node } = await context.client.info();
-          requested.set(context.name, (requested.get(context.name) ?? new Set()).add(node));
+          requested.getOrInsertComputed(context.name, () => new Set()).add(node);
         },
       }),
     );

@@ -9,8 +9,7 @@ export class ChangeLog {
 
   record(change: Change): void {
     const { client, key, number, version } = change;
-    const changes = this.#changes.get(key) ?? [];
-    this.#changes.set(key, changes);
+    const changes = this.#changes.getOrInsert(key, []);
     if (version !== changes.length + 1) {
       this.#gaps.push(`the direct subscriber of ${key} received version ${version} after ${changes.length}`);
     }

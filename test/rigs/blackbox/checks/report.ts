@@ -7,8 +7,8 @@ export function describeOperations(history: readonly Recorded[]): readonly strin
     const kind = input.kind === 'read' ? `read (${input.level})` : input.kind;
     const reason = input.kind === 'ended' ? input.code : undefined;
     const end = outcome.kind === 'returned' ? (reason ?? 'done') : `${outcome.kind}: ${outcome.reason}`;
-    const ends = counts.get(kind) ?? new Map<string, number>();
-    counts.set(kind, ends.set(end, (ends.get(end) ?? 0) + 1));
+    const ends = counts.getOrInsertComputed(kind, () => new Map());
+    ends.set(end, (ends.get(end) ?? 0) + 1);
   }
   return [...counts].map(
     ([kind, ends]) => `  ${kind.padEnd(20)} ${[...ends].map(([end, count]) => `${count} ${end}`).join(', ')}`,

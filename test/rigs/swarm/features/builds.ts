@@ -127,8 +127,7 @@ export const builds: Feature = {
         const isDone = listReleases(stage).every(
           ({ release, staged }) => release === SHELF_RELEASES.length && !staged,
         );
-        const keys: string[] = [];
-        for await (const key of open(client).keys()) keys.push(key);
+        const keys = await Array.fromAsync(open(client).keys());
         await Promise.all(
           keys.map(async (entity) => {
             const shelf = call(client, MACHINE, entity);

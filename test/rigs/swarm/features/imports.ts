@@ -86,8 +86,7 @@ export const imports: Feature = {
       },
       async audit(client) {
         const crates = CrateClient.entities(client, MACHINE, { consistency: 'linearizable' });
-        const keys: string[] = [];
-        for await (const key of crates.keys()) keys.push(key);
+        const keys = await Array.fromAsync(crates.keys());
         await Promise.all(keys.map(async (key) => audited.set(key, await auditCrate(client, key))));
         const items = await readAll((after) => crates.byLabel({ after, limit: 50 }));
         const listed = items.map(({ entity, key }) => `${entity}=${key}`).toSorted();

@@ -160,8 +160,7 @@ class Votes {
   }
 
   #note(term: number, id: string, vote: string, isCertain: boolean): void {
-    const votes = this.#byTerm.get(term) ?? new Map<string, string>();
-    this.#byTerm.set(term, votes);
+    const votes = this.#byTerm.getOrInsertComputed(term, () => new Map());
     if (isCertain || !votes.has(id)) votes.set(id, vote);
   }
 }
@@ -193,10 +192,7 @@ class Holders {
   }
 
   #getHolders(at: number, term: number): Set<string> {
-    const byTerm = this.#byEntry.get(at) ?? new Map<number, Set<string>>();
-    this.#byEntry.set(at, byTerm);
-    const holders = byTerm.get(term) ?? new Set<string>();
-    byTerm.set(term, holders);
-    return holders;
+    const byTerm = this.#byEntry.getOrInsertComputed(at, () => new Map());
+    return byTerm.getOrInsertComputed(term, () => new Set());
   }
 }

@@ -14,7 +14,6 @@ import {
   Semaphore,
 } from '@decoraft/collections/client';
 import type { Cluster, ConnectOptions, Interceptor } from 'decoraft/client';
-import { createDeferred } from 'decoraft/internal/base';
 import { Member, Observer } from 'decoraft/membership';
 import { expect, it } from 'vitest';
 import { catchError } from '../site.js';
@@ -62,7 +61,7 @@ it.each(Object.entries(HOLDERS))(
 
 it('work that hangs after its loss stays fenced, but blocks its connection for only 10 s', async () => {
   const { counter, expire, own, world } = await start();
-  const stall = createDeferred<void>();
+  const stall = Promise.withResolvers<void>();
   const failures: unknown[] = [];
   const using = catchError(
     new Lock(own, 'locks', 'a').using(async () => {
@@ -83,7 +82,7 @@ it('work that hangs after its loss stays fenced, but blocks its connection for o
 
 it('a branch that outlives the work of a lost lock stays fenced', async () => {
   const { counter, expire, own, world } = await start();
-  const [first, second] = [createDeferred<void>(), createDeferred<void>()];
+  const [first, second] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
   let straggler: Promise<unknown> | undefined;
   const using = catchError(
     new Lock(own, 'locks', 'a').using(() => {
@@ -102,7 +101,7 @@ it('a branch that outlives the work of a lost lock stays fenced', async () => {
 
 it('the commands of work that has exceeded maxHoldMs fail', async () => {
   const { counter, own, world } = await start();
-  const stall = createDeferred<void>();
+  const stall = Promise.withResolvers<void>();
   let late: Promise<unknown> | undefined;
   const work = () => (late = catchError(stall.promise.then(() => counter.increment(10))));
   const using = catchError(new Lock(own, 'locks', 'a').using(work, { maxHoldMs: 1_000 }));
@@ -133,7 +132,7 @@ async function overrun<Result>(
   late: () => Promise<Result>,
   first?: () => Promise<unknown>,
 ): Promise<Result> {
-  const stall = createDeferred<void>();
+  const stall = Promise.withResolvers<void>();
   let result: Promise<Result> | undefined;
   const work = async (): Promise<Result> => {
     await first?.();
@@ -182,7 +181,7 @@ it('the abort listener of a campaign without a block can campaign again, and wri
   const { counter, expire, own, world } = await start();
   const election = new LeaderElection(own, 'elections', 'a');
   const first = await world.run(election.campaign());
-  const online = createDeferred<void>();
+  const online = Promise.withResolvers<void>();
   const leadAgain = async (): Promise<number> => {
     await online.promise;
     await first.resign();
@@ -202,10 +201,10 @@ it('workers, members and caches that lost work has started continue, but its cal
   const queue = new Queue<number>(own, 'queues', 'jobs');
   const cache = new Cache<number>(own, 'store');
   const [fromQueue, fromCron, fromCallback, loaded] = [
-    createDeferred<unknown>(),
-    createDeferred<unknown>(),
-    createDeferred<unknown>(),
-    createDeferred<number>(),
+    Promise.withResolvers<unknown>(),
+    Promise.withResolvers<unknown>(),
+    Promise.withResolvers<unknown>(),
+    Promise.withResolvers<number>(),
   ];
   let member: Member | undefined;
   const startAll = async (): Promise<void> => {
@@ -243,7 +242,7 @@ it.each(Object.entries(DISPOSABLES))(
   'the code after a lost block that also has %s is not fenced',
   async (_what, open) => {
     const { counter, expire, own, world } = await start();
-    const stall = createDeferred<void>();
+    const stall = Promise.withResolvers<void>();
     const run = async (): Promise<number> => {
       {
         await using _held = await new Lock(own, 'locks', 'a').acquire();
@@ -263,7 +262,7 @@ it.each(Object.entries(DISPOSABLES))(
 
 it('the end of an inner block does not free a branch of a lost block', async () => {
   const { counter, expire, own, world } = await start();
-  const [stall, released] = [createDeferred<void>(), createDeferred<void>()];
+  const [stall, released] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
   let straggler: Promise<unknown> | undefined;
   const run = async (): Promise<void> => {
     await using _held = await new Lock(own, 'locks', 'a').acquire();

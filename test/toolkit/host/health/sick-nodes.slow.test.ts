@@ -1,4 +1,4 @@
-import { createDeferred, VirtualClock } from 'decoraft/internal/base';
+import { VirtualClock } from 'decoraft/internal/base';
 import { ClusterAdmin } from 'decoraft/server';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { CounterClient } from '../../../../examples/counter/src/generated/counter.client.js';
@@ -115,7 +115,7 @@ describe('a leader', () => {
   it('whose rows cannot be written hands over', async () => {
     const { cluster, counter, leader } = await startMonitored();
     const { rows } = cluster.node(leader).groupStatus.replica;
-    const drained = createDeferred<void>();
+    const drained = Promise.withResolvers<void>();
     const isFull = vi.spyOn(rows, 'isFull', 'get').mockReturnValue(true);
     vi.spyOn(rows, 'drain').mockReturnValue(drained.promise);
     onTestFinished(() => {
@@ -157,7 +157,7 @@ describe('a leader', () => {
     const append = log.append.bind(log);
     for (const probationMs of [2_000, 4_000]) {
       const { term } = replica;
-      const resumed = createDeferred<void>();
+      const resumed = Promise.withResolvers<void>();
       vi.spyOn(log, 'append').mockImplementation((batch) => append(batch).then(() => resumed.promise));
       expect(await measureMs(cluster, counter.add(1))).toBeLessThan(1_000);
       resumed.resolve();
@@ -182,7 +182,7 @@ describe('a sick follower', () => {
     const id = IDS.find((other) => !cluster.node(other, 'placed').isLeader)!;
     const log = cluster.node(id, 'placed').groupStatus.log!;
     const append = log.append.bind(log);
-    const resumed = createDeferred<void>();
+    const resumed = Promise.withResolvers<void>();
     onTestFinished(() => resumed.resolve());
     vi.spyOn(log, 'append').mockImplementation((batch) => append(batch).then(() => resumed.promise));
     await cluster.during(counter.add(1));

@@ -13,11 +13,8 @@ const program = (name: string): string => fileURLToPath(new URL(name, import.met
 
 /** Heap limit of each process in MiB. A process whose memory grows without limit crashes. */
 const HEAP_MEBIBYTES = 128;
-/**
- * Node 24 collects later than Node 20, and keeps 100 MiB more garbage. A small young generation evens that
- * out.
- */
-const GC_FLAGS = Number.parseInt(process.versions.node, 10) >= 24 ? ['--max-semi-space-size=2'] : [];
+/** With the default young generation, garbage would add 100 MiB to the memory that the tests measure. */
+const GC_FLAGS = ['--max-semi-space-size=2'];
 /** Timeout for a client to start and to get its last results on a busy computer. */
 const CLIENT_TIMEOUT_MS = 120_000;
 

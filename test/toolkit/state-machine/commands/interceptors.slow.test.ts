@@ -1,4 +1,3 @@
-import { createDeferred } from 'decoraft/internal/base';
 import { webSocketDialer } from 'decoraft/internal/rpc';
 import { type Cluster, connect, type ConnectOptions, DecoraftError, type Interceptor } from 'decoraft/client';
 import {
@@ -217,7 +216,7 @@ describe('metadata', () => {
 
 describe('a deadline', () => {
   it('reaches the handler and ends the call on both sides', async () => {
-    const begun = createDeferred<CallContext>();
+    const begun = Promise.withResolvers<CallContext>();
     const wait = withContext((call) => {
       begun.resolve(call);
       return new Promise((resolve) => call.signal.addEventListener('abort', resolve));

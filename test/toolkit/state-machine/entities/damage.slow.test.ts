@@ -36,8 +36,7 @@ async function withNode<Result>(
   folder: string,
   work: (getRoom: (key: string) => RoomClient, takeSnapshot: () => Promise<number>) => Promise<Result>,
 ): Promise<Result> {
-  let onFatal!: (error: unknown) => void;
-  const failure = new Promise<never>((_, reject) => (onFatal = reject));
+  const { promise: failure, reject: onFatal } = Promise.withResolvers<never>();
   failure.catch(() => undefined);
   const options = {
     id: 'a',

@@ -38,12 +38,6 @@ async function start(options: Partial<NodeOptions> = {}) {
   return { node, cluster, close, rooms: RoomClient.entities(cluster, 'rooms') };
 }
 
-async function collect(keys: AsyncIterable<string>): Promise<string[]> {
-  const all = [];
-  for await (const key of keys) all.push(key);
-  return all;
-}
-
 const listTables = async (folder: string): Promise<string[]> =>
   (await readdir(folder, { recursive: true })).flatMap((name) =>
     name.endsWith('.sst') ? join(folder, name) : [],
@@ -103,8 +97,10 @@ it('entities sleep on disk, and return with their timers after a restart', async
   const lobby = rooms.get('lobby').with({ consistency: 'linearizable', timeoutMs: 60_000 });
   expect(await lobby.list()).toEqual(['to lobby', 'after the snapshot']);
   expect(await lobby.forget()).toBe(true);
-  expect(await collect(rooms.keys({ prefix: 'team-' }))).toEqual(keys);
-  expect(await collect(rooms.keys({ prefix: 'team-219', after: 'team-2197' }))).toEqual(keys.slice(-2));
+  expect(await Array.fromAsync(rooms.keys({ prefix: 'team-' }))).toEqual(keys);
+  expect(await Array.fromAsync(rooms.keys({ prefix: 'team-219', after: 'team-2197' }))).toEqual(
+    keys.slice(-2),
+  );
 });
 
 it('events and live queries follow one entity, from before it exists until after its end', async () => {

@@ -11,10 +11,8 @@ async function start() {
   return { cluster, client, lines, queue: new Queue<number>(client, 'queues', 'mail') };
 }
 
-async function listFailed(queue: Queue<number>): Promise<readonly FailedItem<number>[]> {
-  const all: FailedItem<number>[] = [];
-  for await (const failed of queue.failed()) all.push(failed);
-  return all;
+function listFailed(queue: Queue<number>): Promise<readonly FailedItem<number>[]> {
+  return Array.fromAsync(queue.failed());
 }
 
 it('a handler that always throws is logged, retried with backoff, and its item is kept for a retry', async () => {

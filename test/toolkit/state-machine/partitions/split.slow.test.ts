@@ -1,5 +1,4 @@
 /** An application with partitions behaves after a split as before. */
-import { createDeferred } from 'decoraft/internal/base';
 import { toEditCall } from 'decoraft/internal/protocol';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { createRequest, EventReader, STREAM } from '../../../features/http/support.js';
@@ -38,7 +37,7 @@ async function splitInFour(): Promise<void> {
 /** Returns the function that lets the leader append that command. */
 function delayNextCommand(group: string): () => void {
   const { proposer } = cluster.getLeader(group);
-  const released = createDeferred<void>();
+  const released = Promise.withResolvers<void>();
   vi.spyOn(proposer, 'proposeStamped').mockImplementationOnce(async (...args) => {
     await released.promise;
     return proposer.proposeStamped(...args);

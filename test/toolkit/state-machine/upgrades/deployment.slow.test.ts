@@ -1,5 +1,5 @@
 import { once } from 'node:events';
-import { createDeferred, DecoraftError } from 'decoraft/internal/base';
+import { DecoraftError } from 'decoraft/internal/base';
 import { encodeProposal, GROUP_METHOD, groupServiceName } from 'decoraft/internal/protocol';
 import { methodId, openChannel, serviceId } from 'decoraft/internal/rpc';
 import type { StateMachine } from 'decoraft';
@@ -177,7 +177,7 @@ describe('a joining node', () => {
   it('stays a learner until it has applied what it received', async () => {
     await untilEqual();
     for (const id of IDS) await cluster.during(cluster.node(id).takeSnapshot());
-    const [storage, finished] = [memoryStorage(), createDeferred<void>()];
+    const [storage, finished] = [memoryStorage(), Promise.withResolvers<void>()];
     const open: Storage['open'] = async (options) => {
       const log = await storage.open(options);
       const read = log.readSnapshot.bind(log);

@@ -187,12 +187,6 @@ describe('a service of the next version', () => {
     return Object.assign(new OldDeskClient(cluster, 'desk'), { same: new DeskClient(cluster, 'desk') });
   }
 
-  async function collect<Item>(items: AsyncIterable<Item>): Promise<Item[]> {
-    const all: Item[] = [];
-    for await (const item of items) all.push(item);
-    return all;
-  }
-
   async function* numbers(): AsyncGenerator<number> {
     yield* [1, 2, 3];
   }
@@ -201,7 +195,7 @@ describe('a service of the next version', () => {
     const client = await desk();
     expect(await client.greet('Ada')).toBe('hello dear Ada');
     expect(await client.greet('Eve')).toBe('hello dear Eve');
-    expect(await collect(client.count(3))).toEqual([1, 2, 3]);
+    expect(await Array.fromAsync(client.count(3))).toEqual([1, 2, 3]);
     expect(await client.same.size('Ada')).toBe(3n);
     expect(await client.same.sum(numbers())).toBe(6);
   });
@@ -212,7 +206,7 @@ describe('a service of the next version', () => {
       'SchemaMismatch: desk.size: the client was generated from size(text: string): number, ' +
         'but the node has size(text: string): bigint: result: a bigint on the node, a number in the client',
     );
-    expect(await catchMessage(collect(client.letters('Ada')))).toContain(
+    expect(await catchMessage(Array.fromAsync(client.letters('Ada')))).toContain(
       'result: an object on the node, a string in the client',
     );
   });

@@ -44,7 +44,7 @@ export async function findViolations(cluster: ProcessCluster, ledger: Ledger): P
           nodes.map(async ({ id, service }) => ({ id, ...((await service.call('probe')) as Probe) })),
         );
         for (const { applied, hash } of found) {
-          hashes.set(applied, (hashes.get(applied) ?? new Set()).add(hash));
+          hashes.getOrInsertComputed(applied, () => new Set()).add(hash);
         }
         const isEqual = found.every((probe) => probe.applied === found[0]?.applied && probe.size >= size);
         return isEqual ? found : undefined;

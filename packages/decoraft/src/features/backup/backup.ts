@@ -1,3 +1,4 @@
+import { crc32 } from 'node:zlib';
 import type { SnapshotHeader } from './archive/index.js';
 import { ADMIN_ROLE, DecoraftError, NO_BYTES, onAbort } from '../../toolkit/base/index.js';
 import { type GroupHost, type GroupMeters, listMembers, type RaftNode } from '../../toolkit/host/index.js';
@@ -12,7 +13,7 @@ import {
 } from '../../toolkit/rpc/index.js';
 import type { RpcServer } from '../../toolkit/rpc/server/index.js';
 import { ServerGroups } from '../../toolkit/server/index.js';
-import { crc32, exportSnapshot, type NodeLog } from '../../toolkit/storage/index.js';
+import { exportSnapshot, type NodeLog } from '../../toolkit/storage/index.js';
 import { findTable } from '../placement/index.js';
 
 /** Name of the server stream that serves backups. Never rename it. */

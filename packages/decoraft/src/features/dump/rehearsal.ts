@@ -107,8 +107,7 @@ export class ImportRehearsal implements ImportDestination {
   }
 
   async #openParts(group: string): Promise<readonly Replay[]> {
-    const parts = this.#parts.get(group) ?? [];
-    this.#parts.set(group, parts);
+    const parts = this.#parts.getOrInsert(group, []);
     if (parts.length === 0) for await (const part of this.#copy.openParts(group)) parts.push(part);
     if (parts.length > 0) return parts;
     throw new DecoraftError('Unimplemented', `the cluster has no group ${group}; create it first`);

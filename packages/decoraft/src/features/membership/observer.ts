@@ -1,10 +1,8 @@
 import {
   AsyncQueue,
   copyData,
-  createDeferred,
   DecoraftError,
   failRunningStream,
-  type Deferred,
   Listeners,
   onAbort,
   runDisposer,
@@ -60,7 +58,7 @@ export class Observer {
   readonly #listeners = new Map<string, Listeners<[MembershipChange]>>();
   readonly #resetListeners = new Listeners<[MembershipReset]>();
   readonly #streams = new Set<AsyncQueue<MembershipChange>>();
-  #versionWaiters: { readonly version: number; readonly deferred: Deferred<void> }[] = [];
+  #versionWaiters: { readonly version: number; readonly deferred: PromiseWithResolvers<void> }[] = [];
   #watcher: ResumingWatcher<MembershipChanges> | undefined;
   readonly #currentListeners = new Listeners<[boolean]>();
   #wasCurrent = false;
@@ -248,7 +246,7 @@ export class Observer {
     if (this.isCurrent && this.version >= version) return Promise.resolve();
     if (this.#isClosed)
       return this.#ending.reason.then((reason) => Promise.reject(reason ?? createClosedError()));
-    const deferred = createDeferred<void>();
+    const deferred = Promise.withResolvers<void>();
     const waiter = { version, deferred };
     this.#versionWaiters.push(waiter);
     const release = onAbort(signal, () => {

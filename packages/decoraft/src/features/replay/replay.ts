@@ -130,7 +130,7 @@ export class Replay {
       replay.replica.register(name, machine);
     if (membership) replay.replica.register(MEMBER_REGISTRY_NAME, new MemberRegistry());
     if (replay.replica.rows.isUsed) replay.replica.rows.useEngine(await replay.#rows.loadEngine());
-    replay.#emptyState = await collect(replay.replica.view().chunks());
+    replay.#emptyState = await Array.fromAsync(replay.replica.view().chunks());
     return replay;
   }
 
@@ -401,10 +401,4 @@ export class Replay {
         : getErrorMessageWithoutCode(cause);
     return new DecoraftError('SchemaMismatch', `${place}: ${problem}`, { cause });
   }
-}
-
-async function collect(chunks: AsyncIterable<Uint8Array>): Promise<readonly Uint8Array[]> {
-  const all: Uint8Array[] = [];
-  for await (const chunk of chunks) all.push(chunk);
-  return all;
 }

@@ -296,8 +296,7 @@ function logMatching(): RaftInvariant {
     { hash, term }: EntryFingerprint,
     termBefore: number | undefined,
   ): void {
-    const entriesOfTerm = firstObservations.get(term) ?? new Map<number, FirstObservation>();
-    firstObservations.set(term, entriesOfTerm);
+    const entriesOfTerm = firstObservations.getOrInsertComputed(term, () => new Map());
     const known = entriesOfTerm.get(at);
     const createViolation = (nodes: readonly string[], what: string): InvariantViolated =>
       new InvariantViolated({
@@ -404,8 +403,7 @@ function oneVotePerTerm(): RaftInvariant {
   /** Records an irrevocable vote. Terms ascend, except for messages that were in flight. */
   function recordVote(voter: string, term: number, candidate: string): void {
     if (candidate === NO_NODE) return;
-    const votes = votesByNode.get(voter) ?? [];
-    votesByNode.set(voter, votes);
+    const votes = votesByNode.getOrInsert(voter, []);
     const earlier = votes.findLast((vote) => vote.term === term);
     if (!earlier) votes.push({ term, candidate });
     else if (earlier.candidate !== candidate)

@@ -1,4 +1,3 @@
-import { createDeferred, type Deferred } from './async.js';
 import { waitForItem } from './stream-scope.js';
 
 export interface AsyncQueueOptions {
@@ -17,7 +16,7 @@ export class AsyncQueue<Item> implements AsyncIterableIterator<Item, undefined> 
   readonly #options: AsyncQueueOptions;
   #unread: Item[] = [];
   #end: { error: Error | undefined } | undefined;
-  #changed: Deferred<void> | undefined;
+  #changed: PromiseWithResolvers<void> | undefined;
 
   constructor(options: AsyncQueueOptions) {
     this.#options = options;
@@ -44,7 +43,7 @@ export class AsyncQueue<Item> implements AsyncIterableIterator<Item, undefined> 
 
   async next(): Promise<IteratorResult<Item, undefined>> {
     while (this.#unread.length === 0 && !this.#end)
-      await waitForItem((this.#changed ??= createDeferred()).promise);
+      await waitForItem((this.#changed ??= Promise.withResolvers()).promise);
     if (this.#unread.length > 0) return { done: false, value: this.#unread.shift() as Item };
     const error = this.#end?.error;
     this.#end = { error: undefined };

@@ -8,23 +8,6 @@ export interface Resolvers<Result = unknown> {
   reject(reason: unknown): void;
 }
 
-/** A promise exposed with its `resolve` and `reject` functions (Node 20 has no `Promise.withResolvers`). */
-export interface Deferred<Value> {
-  readonly promise: Promise<Value>;
-  readonly resolve: (value: Value) => void;
-  readonly reject: (reason: unknown) => void;
-}
-
-export function createDeferred<Value>(): Deferred<Value> {
-  let resolve!: (value: Value) => void;
-  let reject!: (reason: unknown) => void;
-  const promise = new Promise<Value>((onResolve, onReject) => {
-    resolve = onResolve;
-    reject = onReject;
-  });
-  return { promise, resolve, reject };
-}
-
 /**
  * Settles as `work` does, or rejects with `createError()` after `timeoutMs`, or with the reason of `signal`.
  * Does not cancel `work`, which other callers may share.
@@ -36,7 +19,7 @@ export function withTimeout<Result>(
   createError: () => Error,
   signal?: AbortSignal,
 ): Promise<Result> {
-  const { promise, reject, resolve } = createDeferred<Result>();
+  const { promise, reject, resolve } = Promise.withResolvers<Result>();
   const timer = timeoutMs === Infinity ? undefined : clock.after(timeoutMs, () => reject(createError()));
   const removeListener = onAbort(signal, () => reject(signal?.reason));
   work.then(resolve, reject);

@@ -335,23 +335,6 @@ export class ByteReader {
   }
 }
 
-/** With the `u` flag, a surrogate matches only if it is not part of a pair. */
-const LONE_SURROGATE = /\p{Surrogate}/u;
-const LONE_SURROGATES = /\p{Surrogate}/gu;
-
-/** Whether the text has no lone surrogates. Only such text can be encoded as UTF-8. */
-export function isWellFormed(text: string): boolean {
-  // The built-in function does not even read Latin-1 text. Older browsers lack it.
-  return (
-    (String.prototype as { isWellFormed?(): boolean }).isWellFormed?.call(text) ?? !LONE_SURROGATE.test(text)
-  );
-}
-
-/** Replaces each lone surrogate by U+FFFD. */
-export function toWellFormed(text: string): string {
-  return text.replace(LONE_SURROGATES, '\ufffd');
-}
-
 export function areEqualBytes(one: Uint8Array, other: Uint8Array | undefined): boolean {
   if (one.length !== other?.length) return false;
   // A loop: `every` takes five times as long, and this runs twice per command.

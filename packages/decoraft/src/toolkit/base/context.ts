@@ -87,7 +87,7 @@ function createSyncContextStorage(): ContextStorage {
   };
 }
 
-/** One storage for all variables: on Node 20, each `AsyncLocalStorage` adds a cost to every promise. */
+/** One storage for all variables, so that a single entry captures or clears all of them. */
 function createAsyncContextStorage(): ContextStorage | undefined {
   const hooks = getAsyncHooks();
   if (!hooks) return undefined;
@@ -109,7 +109,7 @@ function getAsyncHooks() {
   return typeof process === 'object' ? process.getBuiltinModule?.('node:async_hooks') : undefined;
 }
 
-/** Created on first use: an `AsyncLocalStorage` costs nothing before its first `run`. */
+/** Created on first use, so that loading this file has no side effect. */
 let processStorage: ContextStorage | undefined;
 
 /** Synchronous code that must behave the same on every node. It can only read the variables that it has set itself. */
@@ -155,8 +155,7 @@ class StoredContextVariable<Value> implements ContextVariable<Value> {
         `${this.name}.run: callback must be a function, got ${typeof callback}`,
       );
     }
-    // Skips `run` if nothing changes: before Node 24, the first one makes every promise of the process
-    // slower.
+    // Skips `run` if nothing changes, because each one copies the map of the current context.
     if (this.#isCurrent(value)) return callback();
     const { current, run } = getStorage();
     return run({ variable: this, value, outer: omitVariable(current(), this) }, callback);

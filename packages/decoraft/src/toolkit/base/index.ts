@@ -31,8 +31,6 @@ export {
   assertSynchronous,
   backoff,
   type BackoffOptions,
-  createDeferred,
-  type Deferred,
   rejectOnAbort,
   type Resolvers,
   scheduleWrite,
@@ -40,15 +38,7 @@ export {
   withTimeout,
 } from './async.js';
 export { FIRST_KEYED_COMMAND, isFromApplication, withholdBugText } from './bug-texts.js';
-export {
-  areEqualBytes,
-  ByteReader,
-  ByteWriter,
-  concatBytes,
-  isWellFormed,
-  MalformedBytes,
-  toWellFormed,
-} from './bytes.js';
+export { areEqualBytes, ByteReader, ByteWriter, concatBytes, MalformedBytes } from './bytes.js';
 export { assertSameCopy, markCopy } from './copies.js';
 export { type Copies, copyData } from './copy-data.js';
 export { findCallerFile } from './caller-file.js';

@@ -1,4 +1,3 @@
-import { isWellFormed } from './bytes.js';
 import { createRefusal, DecoraftError } from './errors.js';
 import { escapeControls } from './safe-text.js';
 
@@ -176,7 +175,7 @@ export const PRINCIPAL_METADATA = 'decoraft-principal';
 const MAX_PRINCIPAL_CHARACTERS = 1_024;
 
 const isName = (value: unknown): value is string =>
-  typeof value === 'string' && value !== '' && isWellFormed(value) && escapeControls(value) === value;
+  typeof value === 'string' && value !== '' && value.isWellFormed() && escapeControls(value) === value;
 
 /**
  * Returns a frozen copy without further fields.

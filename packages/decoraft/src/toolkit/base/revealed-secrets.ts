@@ -5,7 +5,6 @@
  * Each call has its own list of texts. With one list for the process, the errors of commands would differ
  * between replicas, and a user could test a guess by making an error quote it.
  */
-import { toWellFormed } from './bytes.js';
 import { getDataKind } from './data.js';
 import { DecoraftError, getErrorMessage } from './errors.js';
 import { SECRET_MASK, setRevealListener } from './secret.js';
@@ -91,7 +90,7 @@ export class RevealedSecrets {
  */
 function listSpellings(texts: ReadonlySet<string>): readonly string[] {
   const spellings = [...texts].flatMap((text) => {
-    const inUrl = encodeURIComponent(toWellFormed(text));
+    const inUrl = encodeURIComponent(text.toWellFormed());
     return [text, JSON.stringify(text).slice(1, -1), inUrl, inUrl.replaceAll('%20', '+')];
   });
   return [...new Set(spellings)].toSorted((left, right) => right.length - left.length);
@@ -103,7 +102,7 @@ function maskQuotes(text: string, spellings: readonly string[]): string {
   for (const spelling of spellings)
     if (text.includes(spelling)) pieces = pieces.flatMap((piece) => piece.split(spelling));
   // A secret may end in the middle of a surrogate pair.
-  return pieces.length === 1 ? text : toWellFormed(pieces.join(SECRET_MASK));
+  return pieces.length === 1 ? text : pieces.join(SECRET_MASK).toWellFormed();
 }
 
 /** Errors have these properties although `Object.keys` may not list them. */

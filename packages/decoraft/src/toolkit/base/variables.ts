@@ -90,7 +90,7 @@ function isServiceLink(name: string, value: string): boolean {
 }
 
 function findMeantName(name: string): VariableName {
-  // After a byte order mark, Node.js 20 reads a comment or `export` as a part of the first name.
+  // After a byte order mark, Node.js reads `export` as a part of the first name.
   const word = name.trim().split(/\s/).at(-1)!.toUpperCase();
   // The list is sorted, so the last match is the longest.
   return OWN_VARIABLES.findLast((own) => word.startsWith(own)) ?? (word as SharedVariable);

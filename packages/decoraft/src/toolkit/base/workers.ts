@@ -72,8 +72,8 @@ export class Workers {
    */
   async stop(timeoutMs: number): Promise<readonly string[]> {
     if (this.isIdle) return [];
-    let onIdle!: () => void;
-    const idle = new Promise<void>((resolve) => this.#onIdle.add((onIdle = resolve)));
+    const { promise: idle, resolve: onIdle } = Promise.withResolvers<void>();
+    this.#onIdle.add(onIdle);
     for (const { controller } of this.#running) controller.abort();
     await withTimeout(this.#clock, timeoutMs, idle, () => new Error('timed out')).catch(() => undefined);
     this.#onIdle.delete(onIdle);

@@ -1,11 +1,11 @@
-import { createDeferred, type DecoraftError } from '../base/index.js';
+import type { DecoraftError } from '../base/index.js';
 import type { Cluster } from './cluster.js';
 
 /** The end of a callback, an observer or a ring. An error causes a warning, unless the application awaits it. */
 export class Ending {
   readonly #cluster: Cluster;
   readonly #warning: string;
-  readonly #reason = createDeferred<DecoraftError | undefined>();
+  readonly #reason = Promise.withResolvers<DecoraftError | undefined>();
   #isAwaited = false;
 
   /** @param warning Names the object, and how the application can handle its end. */

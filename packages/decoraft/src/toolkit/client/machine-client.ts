@@ -42,11 +42,6 @@ function listOperations(text: string | undefined): readonly Operation[] {
   return table && 'operations' in table ? table.operations : [];
 }
 
-/** Not a spread: if that adds a property, Node.js 20 creates a hidden class for each result. */
-function mergeOptions(options: CallOptions, more: CallOptions): CallOptions {
-  return Object.assign({}, options, more);
-}
-
 /**
  * Returns `client.live.get` for `client.get`, for bindings to UI frameworks.
  *
@@ -184,7 +179,7 @@ export abstract class MachineClient {
    */
   with(options: CallOptions): this {
     const Client = this.constructor as new (...args: ConstructorParameters<typeof MachineClient>) => this;
-    const client = new Client(this.cluster, this.machineName, mergeOptions(this.options, options));
+    const client = new Client(this.cluster, this.machineName, { ...this.options, ...options });
     client.#leading = this.#leading;
     return client;
   }
@@ -200,7 +195,7 @@ export abstract class MachineClient {
     const isKnown = declared !== undefined && isConsistency(wanted);
     const consistency = isKnown ? getStrongerConsistency(declared, wanted) : wanted;
     const options =
-      consistency === this.options.consistency ? this.options : mergeOptions(this.options, { consistency });
+      consistency === this.options.consistency ? this.options : { ...this.options, consistency };
     return this.cluster.query(this.#call(name, args), options) as Promise<Result>;
   }
 

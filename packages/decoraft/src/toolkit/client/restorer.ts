@@ -1,9 +1,7 @@
 import {
   backoff,
   captureContext,
-  createDeferred,
   DecoraftError,
-  type Deferred,
   emitSafely,
   getDetail,
   hasCode,
@@ -85,7 +83,7 @@ export class Restorer {
   readonly #restoring = new Set<Entry>();
   readonly #slots = new Semaphore(MAX_ATTEMPTS_IN_FLIGHT);
   /** Set while an attempt could only fail, because no node is connected or the user is logged out. */
-  #offline: Deferred<void> | undefined;
+  #offline: PromiseWithResolvers<void> | undefined;
   #isClosing = false;
 
   constructor(options: RestorerOptions) {
@@ -107,7 +105,7 @@ export class Restorer {
   /** Must be called for each status of the connection. */
   handleStatus(status: ConnectionStatus): void {
     if (status === 'reconnecting' || status === 'unauthenticated') {
-      this.#offline ??= createDeferred();
+      this.#offline ??= Promise.withResolvers();
       return;
     }
     this.#offline?.resolve();
@@ -163,7 +161,7 @@ export class Restorer {
   async #runInSlot(start: () => Promise<void>): Promise<void> {
     let attempt: Promise<void> | undefined;
     await this.#slots.run(async () => {
-      const overdue = createDeferred<void>();
+      const overdue = Promise.withResolvers<void>();
       const timer = this.#options.clock.after(MAX_SLOT_MS, overdue.resolve);
       attempt = start();
       await Promise.race([attempt, overdue.promise]).finally(() => timer.cancel());

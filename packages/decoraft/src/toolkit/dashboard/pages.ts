@@ -1,5 +1,5 @@
 /** Converts the page that a dashboard returns to a record of bounded size. */
-import { DecoraftError, findSecrets, isSecret, toWellFormed } from '../base/index.js';
+import { DecoraftError, findSecrets, isSecret } from '../base/index.js';
 import { type SessionId, takesEntityKey, toJson } from '../protocol/index.js';
 import { encodeValue } from '../rpc/index.js';
 import type { RegisteredMachine, Replica } from '../state-machine/index.js';
@@ -141,5 +141,5 @@ function prune(value: unknown, budget: { left: number }): unknown {
 
 /** Returns a well-formed text of at most `maxLength` characters, and `…` if it was longer. */
 export function shorten(text: string, maxLength: number): string {
-  return toWellFormed(text.length > maxLength ? `${text.slice(0, maxLength)}…` : text);
+  return (text.length > maxLength ? `${text.slice(0, maxLength)}…` : text).toWellFormed();
 }

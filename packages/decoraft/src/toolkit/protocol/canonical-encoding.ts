@@ -5,7 +5,6 @@ import {
   DecoraftError,
   getBytes,
   isSecret,
-  isWellFormed,
   keyToBytes,
   MAX_VALUE_DEPTH,
   readSecret,
@@ -152,7 +151,7 @@ function writeTypedArray(writer: ByteWriter, value: ArrayBufferView): void {
 
 /** Uses UTF-8, or UTF-16 if the string has a lone surrogate, which UTF-8 would replace. */
 function writeString(writer: ByteWriter, value: string): void {
-  if (isWellFormed(value)) return void writer.u8(0).text(value);
+  if (value.isWellFormed()) return void writer.u8(0).text(value);
   writer.u8(1).u32(value.length);
   for (let at = 0; at < value.length; at++) writer.u16(value.charCodeAt(at));
 }

@@ -1,7 +1,7 @@
 /**
  * Checks arguments against their declared types, and explains where they differ. `match-schema.ts` compares.
  */
-import { DecoraftError, isDeeperThan, isSecret, toWellFormed } from '../base/index.js';
+import { DecoraftError, isDeeperThan, isSecret } from '../base/index.js';
 import { dropUndeclared } from './drop-undeclared.js';
 import { type Mismatch, SchemaMatcher } from './match-schema.js';
 import { isPlainObject, type NamedTypes, type ObjectSchema, type Operation, type Schema } from './schema.js';
@@ -91,7 +91,7 @@ function createMismatchError(where: string, outermost: Mismatch, name = ''): Dec
     if (!next.part) continue;
     const { step } = next.part;
     path += describeSegment(next.schema, step);
-    if (typeof step === 'string') keys.push(toWellFormed(step.slice(0, MAX_DESCRIPTION_LENGTH)));
+    if (typeof step === 'string') keys.push(step.slice(0, MAX_DESCRIPTION_LENGTH).toWellFormed());
     else keys.push(next.schema.kind === 'map' ? step >> 1 : step);
   }
   const place = path === '' ? where : `${where} (${path})`;

@@ -2,7 +2,7 @@
  * Entities are a machine whose operations take a key as their first argument. So the log, sessions,
  * subscriptions, live queries, roles and tools need no second path for them.
  */
-import { DecoraftError, getDetail, hasCode, isWellFormed } from '../base/index.js';
+import { DecoraftError, getDetail, hasCode } from '../base/index.js';
 import { operationId } from './ids.js';
 import { isIndex } from './indexes.js';
 import type { Operation, OperationTable, ParameterSchema } from './schema.js';
@@ -47,7 +47,7 @@ export function checkEntityKey(machine: string, key: unknown): asserts key is st
     typeof key === 'string' &&
     key !== '' &&
     key.length <= MAX_KEY_LENGTH &&
-    isWellFormed(key) &&
+    key.isWellFormed() &&
     !CONTROL.test(key)
   )
     return;

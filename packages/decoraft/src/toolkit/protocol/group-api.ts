@@ -9,7 +9,6 @@ import {
   MAX_INT32,
   NO_BYTES,
   type PendingWait,
-  toWellFormed,
   unreachable,
 } from '../base/index.js';
 import type { Dispute, Divergence } from './digests.js';
@@ -241,7 +240,7 @@ export function encodeResponse(
         .text(code)
         .text(message)
         .bytes(data);
-      if (hasStack) writer.text(toWellFormed(stack));
+      if (hasStack) writer.text(stack.toWellFormed());
     }
   }
   return writer.finish();
@@ -262,7 +261,7 @@ function limitReply(reply: Reply, request: 'command' | 'query', maxBytes: number
   const bytes = countOutcomeBytes(outcome);
   if (bytes <= maxBytes) return reply;
   if (outcome.kind === 'error') {
-    const truncated = toWellFormed(outcome.message.slice(0, MAX_TRUNCATED_MESSAGE_CHARACTERS));
+    const truncated = outcome.message.slice(0, MAX_TRUNCATED_MESSAGE_CHARACTERS).toWellFormed();
     return { ...reply, outcome: { ...outcome, message: truncated, data: NO_BYTES } };
   }
   const message =
@@ -669,8 +668,7 @@ export interface ReadToken {
  */
 export function encodeToken({ cluster, index, service }: ReadToken): string {
   const body = new ByteWriter(24).u8(TOKEN_FORMAT).u32(cluster).u32(service).u53(index).finish();
-  const token = new ByteWriter(24).raw(body).u32(hash32(body)).finish();
-  return Array.from(token, (byte) => byte.toString(16).padStart(2, '0')).join('');
+  return new ByteWriter(24).raw(body).u32(hash32(body)).finish().toHex();
 }
 
 /** @throws DecoraftError `InvalidArgument` for malformed text, and for tokens of a later format. */
@@ -696,7 +694,7 @@ function parseBytes(text: unknown): Uint8Array {
   if (typeof text !== 'string' || !/^(?:[0-9a-f]{2}){1,64}$/.test(text)) {
     throw createTokenError('must be hexadecimal text');
   }
-  return Uint8Array.from(text.match(/../g) ?? [], (digits) => Number.parseInt(digits, 16));
+  return Uint8Array.fromHex(text);
 }
 
 function createTokenError(what: string, cause?: unknown): DecoraftError {

@@ -11,7 +11,6 @@ import {
   isThenable,
   RevealedSecrets,
   runUserCode,
-  toWellFormed,
 } from '../base/index.js';
 
 /** A schema of any library that implements [Standard Schema](https://standardschema.dev), version 1. */
@@ -171,7 +170,7 @@ function toArgumentIssue(
 }
 
 function shorten(text: string): string {
-  return toWellFormed(text.length > MAX_TEXT_LENGTH ? `${text.slice(0, MAX_TEXT_LENGTH - 1)}…` : text);
+  return (text.length > MAX_TEXT_LENGTH ? `${text.slice(0, MAX_TEXT_LENGTH - 1)}…` : text).toWellFormed();
 }
 
 function createIssuesError(where: string, found: readonly ArgumentIssue[], count: number): DecoraftError {

@@ -1,12 +1,10 @@
 /** Values as JSON and as plain text: over HTTP, on the command line and in the console. */
 import {
-  bytesToKey,
   countKey,
   DecoraftError,
   getBytes,
   isDeeperThan,
   isSecret,
-  keyToBytes,
   maskEncodedSecrets,
   MAX_ARGUMENT_DEPTH,
   readSecret,
@@ -50,8 +48,7 @@ function replaceAndReveal(this: Record<string, unknown>, key: string, value: unk
 
 /** @param value The result of the original's own `toJSON`, which a Buffer has. */
 function replace(original: unknown, value: unknown): unknown {
-  if (original instanceof Uint8Array || original instanceof ArrayBuffer)
-    return btoa(bytesToKey(getBytes(original)));
+  if (original instanceof Uint8Array || original instanceof ArrayBuffer) return getBytes(original).toBase64();
   if (value instanceof Map || value instanceof Set || ArrayBuffer.isView(value))
     return Array.from(value as Iterable<unknown>);
   const isBeyondJson = typeof value === 'bigint' || (typeof value === 'number' && !Number.isFinite(value));
@@ -270,7 +267,7 @@ export function fromText(text: string, kind: string): unknown {
   if (kind === 'date') return parseDate(text) ?? text;
   if (kind !== 'bytes') return text;
   const isBase64 = text.length % 4 === 0 && /^[a-z\d+/]*={0,2}$/i.test(text) && btoa(atob(text)) === text;
-  return isBase64 ? keyToBytes(atob(text)) : text;
+  return isBase64 ? Uint8Array.fromBase64(text) : text;
 }
 
 /** Reads a day, or a time with its offset (RFC 3339). `Date` would accept 30 February, and use the zone of the node. */

@@ -42,7 +42,6 @@ const HASH = /\xff[\da-f]{32}/;
 const INCOMPLETE_END = /(?:\x01|[\xc0-\xdf]|[\xe0-\xef][\x80-\xbf]?|[\xf0-\xf7][\x80-\xbf]{0,2})$/;
 // oxlint-disable-next-line no-control-regex -- These two bytes are escaped.
 const NEEDS_ESCAPE = /[\0\x01]/;
-const LONE_SURROGATE = /\p{Surrogate}/u;
 
 /** The keys of tables are stored exactly. The keys of indexes may have shortened strings. */
 export type KeyKind = 'table' | 'index';
@@ -229,7 +228,7 @@ function encodePart(part: unknown, place: string, kind: KeyKind): RowKey {
 
 function encodeString(part: string, place: string, kind: KeyKind): RowKey {
   const start = encodeStart(part);
-  const isExact = start.length <= MAX_KEY_BYTES && !LONE_SURROGATE.test(part);
+  const isExact = start.length <= MAX_KEY_BYTES && part.isWellFormed();
   if (!isExact && kind === 'index')
     return `${STRING}${start.slice(0, MAX_KEY_BYTES)}${HASH_MARK}${hashString(part)}\0`;
   // `encodeParts` refuses a longer string.
@@ -243,7 +242,7 @@ function encodeOpenString(text: string, place: string): RowKey {
   const start = encodeStart(text);
   if (start.length > MAX_KEY_BYTES)
     refuse(place, `startsWith takes more than ${MAX_KEY_BYTES} bytes; shorten it`);
-  if (LONE_SURROGATE.test(text))
+  if (!text.isWellFormed())
     refuse(place, `startsWith ${JSON.stringify(text)} has a lone surrogate; call toWellFormed() on it`);
   return STRING + start;
 }

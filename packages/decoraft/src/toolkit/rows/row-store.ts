@@ -1,7 +1,5 @@
 import {
-  createDeferred,
   DecoraftError,
-  type Deferred,
   rethrowFault,
   type Row,
   type RowDatabase,
@@ -28,7 +26,7 @@ export class RowStore {
   /** The oldest first. Each but the last belongs to an open view. */
   readonly #layers: Layer[];
   /** Set while a writer waits for a view. */
-  #progress: Deferred<void> | undefined;
+  #progress: PromiseWithResolvers<void> | undefined;
   #isClosed = false;
 
   constructor(database: RowDatabase, totals = new RowTotals()) {
@@ -119,7 +117,7 @@ export class RowStore {
   async drainSome(): Promise<void> {
     const oldest = this.#findOldest();
     if (oldest.bytes === 0) {
-      this.#progress ??= createDeferred();
+      this.#progress ??= Promise.withResolvers();
       await this.#progress.promise;
     } else if (!this.use((database) => oldest.writeSome(database))) await this.#database.backOff();
   }

@@ -1,9 +1,7 @@
 import {
   type Clock,
-  createDeferred,
   DeadlineTimer,
   DecoraftError,
-  type Deferred,
   getErrorMessageWithoutCode,
   MalformedBytes,
   type Resolvers,
@@ -95,7 +93,7 @@ export class ClientChannel implements Channel, ChannelLoad {
   readonly #keepAlive: KeepAlive;
   readonly #pulses: PulseWatch | undefined;
   readonly #requests = new PendingRequests();
-  readonly #closed = createDeferred<DecoraftError>();
+  readonly #closed = Promise.withResolvers<DecoraftError>();
   readonly #parts = new PartJoiner();
   /** Monotonic time of the last message or part. */
   #receivedMs: number;
@@ -116,7 +114,7 @@ export class ClientChannel implements Channel, ChannelLoad {
   readonly #options: ClientChannelOptions;
   #renewal: Timer | undefined;
   /** The token whose hello awaits its response. The server allows one at a time. */
-  #offered: { readonly token: string; readonly answered: Deferred<void> } | undefined;
+  #offered: { readonly token: string; readonly answered: PromiseWithResolvers<void> } | undefined;
 
   constructor(options: ClientChannelOptions) {
     const { connection, hello, limits, clock, metadata } = options;
@@ -265,7 +263,7 @@ export class ClientChannel implements Channel, ChannelLoad {
     while (this.#offered && this.#offered.token !== token) await this.#offered.answered.promise;
     if (!this.#offered && !this.#end) {
       this.#renewal?.cancel();
-      this.#offered = { token, answered: createDeferred() };
+      this.#offered = { token, answered: Promise.withResolvers() };
       writeHello(this.#batcher, limits, { token });
     }
     await this.#offered?.answered.promise;

@@ -1,12 +1,4 @@
-import {
-  ByteWriter,
-  type Clock,
-  createDeferred,
-  DecoraftError,
-  type Deferred,
-  scheduleWrite,
-  type Timer,
-} from '../base/index.js';
+import { ByteWriter, type Clock, DecoraftError, scheduleWrite, type Timer } from '../base/index.js';
 import type { BufferPool } from './buffer-pool.js';
 import type { DialCredentials } from './credentials.js';
 import type { FrameCounter, FrameSink } from './frames.js';
@@ -305,7 +297,7 @@ export class FrameBatcher implements FrameSink {
 export class WriteBackpressure {
   readonly #isFull: () => boolean;
   /** Set while streams are paused. */
-  #paused: Deferred<void> | undefined;
+  #paused: PromiseWithResolvers<void> | undefined;
 
   constructor(isFull: () => boolean) {
     this.#isFull = isFull;
@@ -317,7 +309,7 @@ export class WriteBackpressure {
    */
   whenWritable(): Promise<void> | undefined {
     if (!this.#isFull()) return undefined;
-    return (this.#paused ??= createDeferred()).promise;
+    return (this.#paused ??= Promise.withResolvers()).promise;
   }
 
   /** Call when bytes were sent or the connection has ended. */

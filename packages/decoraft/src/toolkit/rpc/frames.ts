@@ -5,7 +5,6 @@ import {
   getErrorMessageWithoutCode,
   isErrorCode,
   MalformedBytes,
-  toWellFormed,
   unreachable,
 } from '../base/index.js';
 import { MAX_BATCH_BYTES, type RpcLimits } from './limits.js';
@@ -454,7 +453,7 @@ const MAX_MESSAGE_CHARACTERS = 4_096;
  */
 export function encodeError(error: DecoraftError, maxBytes: number): Uint8Array {
   const { code, data, retryAfterMs } = error;
-  const message = toWellFormed(getErrorMessageWithoutCode(error).slice(0, MAX_MESSAGE_CHARACTERS));
+  const message = getErrorMessageWithoutCode(error).slice(0, MAX_MESSAGE_CHARACTERS).toWellFormed();
   try {
     const encoded = encodeValue([code, message, retryAfterMs, data]);
     if (encoded.length <= maxBytes) return encoded;

@@ -1,7 +1,6 @@
 import {
   ByteReader,
   ByteWriter,
-  createDeferred,
   DecoraftError,
   getErrorMessageWithoutCode,
   onAbort,
@@ -31,7 +30,7 @@ export async function openChannel(address: string, options: ChannelOptions = {})
   const limits = resolveLimits(options.limits);
   if (signal?.aborted) throw createCancelledError(signal);
 
-  const opened = createDeferred<ClientChannel>();
+  const opened = Promise.withResolvers<ClientChannel>();
   const dialing = new AbortController();
   let connection: Connection | undefined;
   let channel: ClientChannel | undefined;

@@ -1,4 +1,4 @@
-import { captureContext, type DecoraftError, createDeferred, type Deferred } from '../base/index.js';
+import { captureContext, type DecoraftError } from '../base/index.js';
 
 /** Connects a {@link StreamReceiver} to its sender. */
 export interface StreamReceiverPort {
@@ -20,7 +20,7 @@ export class StreamReceiver implements AsyncIterableIterator<Uint8Array, undefin
   readonly #port: StreamReceiverPort;
   readonly #windowBytes: number;
   readonly #unread: Uint8Array[] = [];
-  readonly #readers: Deferred<IteratorResult<Uint8Array, undefined>>[] = [];
+  readonly #readers: PromiseWithResolvers<IteratorResult<Uint8Array, undefined>>[] = [];
   #creditBytes: number;
   #readBytes = 0;
   #isEnded = false;
@@ -92,7 +92,7 @@ export class StreamReceiver implements AsyncIterableIterator<Uint8Array, undefin
     this.#error = undefined;
     if (error) return Promise.reject(error);
     if (this.#isEnded) return Promise.resolve({ done: true, value: undefined });
-    const reader = createDeferred<IteratorResult<Uint8Array, undefined>>();
+    const reader = Promise.withResolvers<IteratorResult<Uint8Array, undefined>>();
     this.#readers.push(reader);
     return reader.promise;
   }

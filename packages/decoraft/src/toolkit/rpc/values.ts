@@ -7,7 +7,6 @@ import {
   getMemoryClass,
   normalizeNaN,
   IDENTIFIER,
-  isWellFormed,
   MAX_VALUE_DEPTH,
   MAX_VALUE_ITEMS,
   MEMORY_CLASSES,
@@ -97,7 +96,7 @@ function prepare(value: unknown, depth: number): unknown {
 }
 
 function prepareText(text: string, depth: number): unknown {
-  return isWellFormed(text) ? text : tag('text', [prepare(JSON.stringify(text).slice(1, -1), depth)], depth);
+  return text.isWellFormed() ? text : tag('text', [prepare(JSON.stringify(text).slice(1, -1), depth)], depth);
 }
 
 function prepareObject(value: object, depth: number): unknown {
@@ -135,7 +134,7 @@ function prepareRecord(record: Readonly<Record<string, unknown>>, depth: number)
     const item = record[key];
     traversal.items += 1;
     traversal.path[depth] = key;
-    hasOddKey ||= key === '__proto__' || !isWellFormed(key);
+    hasOddKey ||= key === '__proto__' || !key.isWellFormed();
     const prepared = prepare(item, depth + 1);
     if (Object.is(prepared, item)) continue;
     Object.defineProperty((copy ??= { ...record }), key, { value: prepared });

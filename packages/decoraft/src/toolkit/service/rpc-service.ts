@@ -137,8 +137,7 @@ export abstract class RpcService implements Service {
 
   /**
    * Override with `true` if no handler reads {@link context} or a context variable. The server then sets
-   * none. On Node 24 that saves about 4 µs per call; on Node 20 it makes every promise of the process
-   * slightly faster.
+   * none, which makes short calls faster.
    */
   get ignoresContext(): boolean {
     return false;

@@ -48,7 +48,6 @@ export { assertKnownFormat, findEarlierEntries, findEarlierSnapshot } from './ea
 export { getGroupDirectory, listStoredGroups, readLog } from './inspection/read-log.js';
 export { isSameDirectory, listNames, readDirectoryOwner, readMarks, writeMarks } from './directory-marks.js';
 export type { LockState } from './directory-lock.js';
-export { crc32 } from './checksum.js';
 export { RowDirectory } from './rows/row-directory.js';
 export { type ExportedSnapshot, exportSnapshot } from './snapshots/export.js';
 export {

@@ -1,3 +1,4 @@
+import { crc32 } from 'node:zlib';
 import { DecoraftError, type Random, systemRandom } from '../base/index.js';
 import type {
   AppendBatch,
@@ -10,7 +11,6 @@ import type {
   StoredSnapshot,
   Term,
 } from '../raft/index.js';
-import { crc32 } from './checksum.js';
 import { toLogChange, withoutSnapshotData } from './log/log-change.js';
 import { LogView } from './log/log-view.js';
 import { resolveLogOwner } from './metadata.js';

@@ -1,6 +1,6 @@
 import { join } from 'node:path';
+import { crc32 } from 'node:zlib';
 import { DecoraftError, unknownFormat } from '../base/index.js';
-import { crc32 } from './checksum.js';
 import { type Disk, readAll, withDiskFullError, writeAll } from './disk.js';
 import { corrupted } from './errors.js';
 import { FORMAT_VERSION } from './log/segment.js';

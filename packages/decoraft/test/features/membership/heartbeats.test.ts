@@ -1,11 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import {
-  type Clock,
-  createDeferred,
-  DecoraftError,
-  noopLogger,
-  VirtualClock,
-} from '../../../src/toolkit/base/index.js';
+import { type Clock, DecoraftError, noopLogger, VirtualClock } from '../../../src/toolkit/base/index.js';
 import type {
   MemberIncarnation,
   MemberRecord,
@@ -159,7 +153,7 @@ describe('the failure detector', () => {
 
   it('reports a member once at a time, and again after a failed report', async () => {
     const node = new TestNode();
-    const decision = createDeferred<void>();
+    const decision = Promise.withResolvers<void>();
     node.decide = () => decision.promise;
     node.clock.advance(5 * TIMEOUT_MS);
     expect(node.reports.length).toBe(1);
@@ -195,7 +189,7 @@ describe('a heartbeat', () => {
 
   it('is rejected if the term ends while a report about the member is pending', async () => {
     const node = new TestNode();
-    const decision = createDeferred<void>();
+    const decision = Promise.withResolvers<void>();
     node.decide = () => decision.promise;
     node.clock.advance(2 * TIMEOUT_MS);
     const response = node.heartbeats.beatHere(INCARNATION);
@@ -206,7 +200,7 @@ describe('a heartbeat', () => {
 
   it('waits for a pending report about the member, then brings it back online', async () => {
     const node = new TestNode();
-    const decision = createDeferred<void>();
+    const decision = Promise.withResolvers<void>();
     node.decide = () => decision.promise;
     node.clock.advance(2 * TIMEOUT_MS);
     expect(node.reports.length).toBe(1);

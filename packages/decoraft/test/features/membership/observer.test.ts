@@ -36,8 +36,7 @@ class ScriptedCluster {
   ) {
     const subscribe = () => {
       const subscription = subscriptions[++this.#at];
-      let close = (): void => undefined;
-      const closed = new Promise<void>((resolve) => (close = resolve));
+      const { promise: closed, resolve: close } = Promise.withResolvers<void>();
       return {
         ready: Promise.resolve(),
         status: { kind: 'live' },

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { createDeferred, PendingWaits, VirtualClock, type Wait } from '../../../src/toolkit/base/index.js';
+import { PendingWaits, VirtualClock, type Wait } from '../../../src/toolkit/base/index.js';
 
 function waitsWithLog() {
   const clock = new VirtualClock(1_000);
@@ -17,7 +17,7 @@ function waitsWithLog() {
 it('logs a wait after 5 s, then every 10 s, and once more when it ends', async () => {
   const { advance, lines, waits } = waitsWithLog();
   let reachable = 0;
-  const leader = createDeferred<string>();
+  const leader = Promise.withResolvers<string>();
   const work = waits.during('a leader', leader.promise, () => `${reachable} of 3 voters reachable`);
   advance(4);
   expect(lines).toEqual([]);

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { createDeferred, VirtualClock } from '../../../src/toolkit/base/index.js';
+import { VirtualClock } from '../../../src/toolkit/base/index.js';
 import { createAdmissionControllers } from '../../../src/toolkit/host/services/admission-controller.js';
 import { DEFAULT_SETTINGS } from '../../../src/toolkit/host/common/settings.js';
 
@@ -27,7 +27,7 @@ function createController(count: number): { readonly send: Send; readonly clock:
 describe('an admission controller', () => {
   it('rejects requests above the limit immediately, as not appended, with a retry hint', async () => {
     const { send, clock } = createController(2);
-    const first = createDeferred<Uint8Array>();
+    const first = Promise.withResolvers<Uint8Array>();
     const inside = send(1, () => first.promise);
     clock.advance(40);
     let hasRun = false;
@@ -49,7 +49,7 @@ describe('an admission controller', () => {
     ['failed', ({ reject }) => reject(new Error('no'))],
   ])('admits one more request after one was %s', async (_, end) => {
     const { send } = createController(1);
-    const work = createDeferred<Uint8Array>();
+    const work = Promise.withResolvers<Uint8Array>();
     const inside = send(1, () => work.promise).catch(answers);
     await expect(send(2)).rejects.toThrow('Overloaded');
     end(work);

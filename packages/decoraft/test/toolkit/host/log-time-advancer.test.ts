@@ -1,15 +1,15 @@
 import { beforeEach, describe, expect, it } from 'vitest';
-import { createDeferred, type Deferred, noopLogger, VirtualClock } from '../../../src/toolkit/base/index.js';
+import { noopLogger, VirtualClock } from '../../../src/toolkit/base/index.js';
 import { LogTimeAdvancer } from '../../../src/toolkit/host/node/log-time-advancer.js';
 import type { Proposal } from '../../../src/toolkit/protocol/index.js';
 
 class Node {
   isLeader = true;
   readonly replica = { nextDueMs: Infinity, time: 0 };
-  readonly proposed: { readonly proposal: Proposal; readonly applied: Deferred<void> }[] = [];
+  readonly proposed: { readonly proposal: Proposal; readonly applied: PromiseWithResolvers<void> }[] = [];
 
   proposeOwn(proposal: Proposal): Promise<void> {
-    const applied = createDeferred<void>();
+    const applied = Promise.withResolvers<void>();
     this.proposed.push({ proposal, applied });
     return applied.promise;
   }

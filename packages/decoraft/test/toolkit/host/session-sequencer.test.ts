@@ -1,5 +1,4 @@
 import { beforeEach, describe, expect, it } from 'vitest';
-import { createDeferred, type Deferred } from '../../../src/toolkit/base/index.js';
 import { SessionSequencer } from '../../../src/toolkit/host/services/session-sequencer.js';
 import type { RequestId, SessionId } from '../../../src/toolkit/protocol/index.js';
 
@@ -11,7 +10,7 @@ const at = (sequence: number, acknowledged = 0, session = 7): RequestId => ({
 });
 
 let turns: SessionSequencer;
-let appended: Deferred<Uint8Array>[];
+let appended: PromiseWithResolvers<Uint8Array>[];
 
 beforeEach(() => {
   turns = new SessionSequencer();
@@ -22,7 +21,7 @@ beforeEach(() => {
 function submit(origin: RequestId, lastApplied = 0): boolean {
   const before = appended.length;
   const append = (): Promise<Uint8Array> => {
-    const deferred = createDeferred<Uint8Array>();
+    const deferred = Promise.withResolvers<Uint8Array>();
     appended.push(deferred);
     return deferred.promise;
   };

@@ -134,8 +134,7 @@ async function sendHalf(): Promise<void> {
 async function expectInstalled(data: Uint8Array): Promise<void> {
   expect(steps).toHaveLength(1);
   await followerLog.append({ snapshot: receiver.takeReceived(steps[0]?.snapshot), entries: [] });
-  const pieces: Uint8Array[] = [];
-  for await (const piece of (await followerLog.readSnapshot())!.chunks()) pieces.push(piece);
+  const pieces = await Array.fromAsync((await followerLog.readSnapshot())!.chunks());
   expect(Buffer.concat(pieces).equals(data)).toBe(true);
 }
 

@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, it } from 'vitest';
-import { createDeferred, DecoraftError, noopLogger, VirtualClock } from '../../../src/toolkit/base/index.js';
+import { DecoraftError, noopLogger, VirtualClock } from '../../../src/toolkit/base/index.js';
 import type { GroupStateView } from '../../../src/toolkit/host/common/group-state.js';
 import { DEFAULT_SETTINGS, type HostSettings } from '../../../src/toolkit/host/common/settings.js';
 import { SnapshotScheduler } from '../../../src/toolkit/host/snapshots/snapshots.js';
@@ -168,7 +168,7 @@ describe('a snapshot is due', () => {
 
   it('but waits for the end of an entry that has paused', async () => {
     const snapshots = snapshotsWith({ snapshotEntries: 10 });
-    const ended = createDeferred<void>();
+    const ended = Promise.withResolvers<void>();
     pausedEntry = ended.promise;
     await apply(snapshots, 11);
     ended.resolve();
@@ -197,7 +197,7 @@ describe('a snapshot is due', () => {
 
   it('only one at a time, whatever is applied in the meantime', async () => {
     const snapshots = snapshotsWith({ snapshotEntries: 10, snapshotTailEntries: 3 });
-    const opened = createDeferred<void>();
+    const opened = Promise.withResolvers<void>();
     gate = opened.promise;
     await apply(snapshots, 25);
     expect(log.snapshot()).toBeUndefined();
@@ -290,7 +290,7 @@ it.each([
 describe('a cancelled snapshot', () => {
   it('leaves no trace, and the next one succeeds', async () => {
     const snapshots = snapshotsWith({ snapshotEntries: 10 });
-    const opened = createDeferred<void>();
+    const opened = Promise.withResolvers<void>();
     gate = opened.promise;
     await apply(snapshots, 10);
     const cancelled = snapshots.cancel();

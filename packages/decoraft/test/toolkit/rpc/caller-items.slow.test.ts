@@ -1,6 +1,6 @@
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { createDeferred, DecoraftError, VirtualClock } from '../../../src/toolkit/base/index.js';
+import { DecoraftError, VirtualClock } from '../../../src/toolkit/base/index.js';
 import type { CallContext } from '../../../src/toolkit/rpc/index.js';
 import {
   bidirectionalStream,
@@ -32,7 +32,7 @@ function source(count: number, itemBytes = 1) {
 /** Yields one item and then nothing until it is stopped; unlike a generator's, its `return` runs at once. */
 function stuck() {
   const seen = { returns: 0 };
-  const stopped = createDeferred<IteratorResult<Uint8Array>>();
+  const stopped = Promise.withResolvers<IteratorResult<Uint8Array>>();
   let isFirst = true;
   const iterator: AsyncIterator<Uint8Array> = {
     next() {

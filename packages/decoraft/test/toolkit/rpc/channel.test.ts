@@ -1,11 +1,5 @@
 import { describe, expect, test, vi } from 'vitest';
-import {
-  createDeferred,
-  DecoraftError,
-  type Deferred,
-  type Logger,
-  VirtualClock,
-} from '../../../src/toolkit/base/index.js';
+import { DecoraftError, type Logger, VirtualClock } from '../../../src/toolkit/base/index.js';
 import {
   type CallContext,
   defaultLimits,
@@ -18,9 +12,9 @@ import { transports } from './support/transports.js';
 
 /** A handler that replies when the test resolves it. */
 function held(name: string) {
-  const calls: { readonly context: CallContext; readonly answer: Deferred<Uint8Array> }[] = [];
+  const calls: { readonly context: CallContext; readonly answer: PromiseWithResolvers<Uint8Array> }[] = [];
   const method = unary(name, (_, context) => {
-    const answer = createDeferred<Uint8Array>();
+    const answer = Promise.withResolvers<Uint8Array>();
     calls.push({ context, answer });
     return answer.promise;
   });

@@ -1,6 +1,6 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, it, vi } from 'vitest';
-import { createDeferred, VirtualClock } from '../../../src/toolkit/base/index.js';
+import { VirtualClock } from '../../../src/toolkit/base/index.js';
 import {
   ClientHandshakeQueue,
   ServerHandshakeQueue,
@@ -33,7 +33,7 @@ it('a server accepts connections first, but a flood of them cannot stop handshak
 
 it('a client runs 16 handshakes per address, then the newest first, and none that was cancelled', async () => {
   const queue = new ClientHandshakeQueue();
-  const response = createDeferred<void>();
+  const response = Promise.withResolvers<void>();
   const started: number[] = [];
   const controllers = Array.from({ length: 20 }, () => new AbortController());
   const attempts = controllers.map(({ signal }, id) =>

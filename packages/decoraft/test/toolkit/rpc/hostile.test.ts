@@ -2,13 +2,7 @@ import * as fc from 'fast-check';
 import { connect } from 'node:net';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { WebSocketServer } from 'ws';
-import {
-  ByteReader,
-  ByteWriter,
-  createDeferred,
-  type Logger,
-  VirtualClock,
-} from '../../../src/toolkit/base/index.js';
+import { ByteReader, ByteWriter, type Logger, VirtualClock } from '../../../src/toolkit/base/index.js';
 import {
   callFunction,
   createFunctionService,
@@ -52,7 +46,7 @@ async function victim(
   const server = new RpcServer({ address: '127.0.0.1:0', limits, logger, clock });
   server.register('values', createFunctionService({ echo: (value: unknown) => value }));
   const large = new Uint8Array(100_000);
-  const held = createDeferred<Uint8Array>();
+  const held = Promise.withResolvers<Uint8Array>();
   server.register('bytes', {
     methods: [
       unary('large', () => large),

@@ -1,5 +1,5 @@
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { DecoraftError, createDeferred, VirtualClock } from '../../../src/toolkit/base/index.js';
+import { DecoraftError, VirtualClock } from '../../../src/toolkit/base/index.js';
 import {
   type CallContext,
   callFunction,
@@ -111,8 +111,7 @@ describe('a server interceptor', () => {
       };
     };
     const { channel } = await serve(service, [doubling]);
-    const items: Uint8Array[] = [];
-    for await (const item of channel.stream(...getIds('count'), bytes())) items.push(item);
+    const items = await Array.fromAsync(channel.stream(...getIds('count'), bytes()));
     expect(items).toEqual([bytes(2), bytes(4)]);
   });
 
@@ -172,7 +171,7 @@ describe('the context of a call', () => {
 
   test('contains the remaining time and whether the caller still waits', async () => {
     const seen: (number | boolean | undefined)[] = [];
-    const done = createDeferred<void>();
+    const done = Promise.withResolvers<void>();
     let context: CallContext | undefined;
     const service = createFunctionService({
       greet: withContext((given) => {

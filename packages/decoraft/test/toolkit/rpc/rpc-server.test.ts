@@ -1,6 +1,6 @@
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { WebSocket } from 'ws';
-import { createDeferred, DecoraftError, VirtualClock } from '../../../src/toolkit/base/index.js';
+import { DecoraftError, VirtualClock } from '../../../src/toolkit/base/index.js';
 import {
   callFunction,
   createFunctionService,
@@ -207,7 +207,7 @@ describe('services', () => {
 
 describe.each(transports)('a server $name', ({ create }) => {
   test('makes a removed service unreachable at once: streams end, running calls finish', async () => {
-    const answer = createDeferred<Uint8Array>();
+    const answer = Promise.withResolvers<Uint8Array>();
     let calls = 0;
     const rig = await Rig.start(
       [
@@ -235,7 +235,7 @@ describe.each(transports)('a server $name', ({ create }) => {
   });
 
   test('drains: rejects new calls, finishes running ones, then closes', async () => {
-    const answer = createDeferred<Uint8Array>();
+    const answer = Promise.withResolvers<Uint8Array>();
     let calls = 0;
     const rig = await Rig.start([unary('slow', () => ((calls += 1), answer.promise)), echo], {
       transport: create(),
@@ -322,7 +322,7 @@ describe.each(transports)('a server $name', ({ create }) => {
 });
 
 test('a connection that opens while the server closes is ended at once', async () => {
-  const ended = createDeferred<number>();
+  const ended = Promise.withResolvers<number>();
   let accept: Accept | undefined;
   const listener: Listener = {
     listen: (address, given) => {

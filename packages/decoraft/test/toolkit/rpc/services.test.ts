@@ -1,5 +1,5 @@
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { DecoraftError, createDeferred, VirtualClock } from '../../../src/toolkit/base/index.js';
+import { DecoraftError, VirtualClock } from '../../../src/toolkit/base/index.js';
 import {
   type Channel,
   methodId,
@@ -335,7 +335,7 @@ test('registered services are listed with their methods until they are removed',
 
 test('a handler that takes five seconds delays nothing, and its late reply is ignored', async () => {
   const clock = new VirtualClock();
-  const answer = createDeferred<Uint8Array>();
+  const answer = Promise.withResolvers<Uint8Array>();
   let isRunning = false;
   const server = new RpcServer({ address: '127.0.0.1:0', clock });
   server.register('test', { methods: [unary('slow', () => ((isRunning = true), answer.promise)), echo] });
@@ -362,7 +362,7 @@ test('a handler that takes five seconds delays nothing, and its late reply is ig
 
 describe('a service that is not ready', () => {
   test('delays its calls, and afterwards replies without a promise', async () => {
-    const ready = createDeferred<void>();
+    const ready = Promise.withResolvers<void>();
     const order: string[] = [];
     const record = unary('record', (payload) => (order.push('delayed'), payload));
     const { connect } = await listening({

@@ -1,6 +1,6 @@
 import { createServer } from 'node:net';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { createDeferred, DecoraftError } from '../../../src/toolkit/base/index.js';
+import { DecoraftError } from '../../../src/toolkit/base/index.js';
 import {
   type CallContext,
   type Channel,
@@ -91,7 +91,7 @@ describe('a server in the same process', () => {
   });
 
   test('rejects calls to a removed service, like over a socket', async () => {
-    const answer = createDeferred<Uint8Array>();
+    const answer = Promise.withResolvers<Uint8Array>();
     let running = 0;
     const methods = [
       unary('slow', () => ((running += 1), answer.promise)),
@@ -122,7 +122,7 @@ describe('a server in the same process', () => {
   });
 
   test('drains its calls when it closes, and is then unreachable', async () => {
-    const answer = createDeferred<Uint8Array>();
+    const answer = Promise.withResolvers<Uint8Array>();
     let isRunning = false;
     const server = await serve([unary('slow', () => ((isRunning = true), answer.promise))]);
     const channel = await open(server.address);

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { createDeferred, DecoraftError, VirtualClock } from '../../../src/toolkit/base/index.js';
+import { DecoraftError, VirtualClock } from '../../../src/toolkit/base/index.js';
 import type { CallContext } from '../../../src/toolkit/rpc/index.js';
 import { bytes, echo, rejection, Rig, stream, turn, until } from './support/rig.js';
 import { transports } from './support/transports.js';
@@ -23,7 +23,7 @@ function silent() {
   const seen = { contexts: [] as CallContext[] };
   const method = stream('wait', async function* (_, context) {
     seen.contexts.push(context);
-    const stopped = createDeferred<void>();
+    const stopped = Promise.withResolvers<void>();
     context.signal.addEventListener('abort', () => stopped.resolve());
     await stopped.promise;
     yield bytes(99);

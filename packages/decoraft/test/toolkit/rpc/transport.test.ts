@@ -1,5 +1,4 @@
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { createDeferred } from '../../../src/toolkit/base/index.js';
 import {
   type AcceptedConnection,
   type Connection,
@@ -41,7 +40,7 @@ describe.each(transports)('a transport $name', ({ create }) => {
     serverEar: Ear;
   }> {
     const { dialer, listener } = create();
-    const accepted = createDeferred<AcceptedConnection>();
+    const accepted = Promise.withResolvers<AcceptedConnection>();
     const clientEar = new Ear();
     const serverEar = new Ear();
     const listening = await listener.listen(

@@ -1,7 +1,6 @@
 import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { scaled, seeds } from '../../../../../test/support/seeds.js';
-import { createDeferred } from '../../../src/toolkit/base/index.js';
 import type { AppendBatch } from '../../../src/toolkit/raft/index.js';
 import { type DiskOperation, SimulatedDisk, systemError } from '../../../src/toolkit/storage/simulated.js';
 import { openOn, type Sizes } from './support/durable.js';
@@ -263,7 +262,7 @@ class Runner {
 
   async #crashAtStart(operations: number): Promise<void> {
     const { disk } = this.#twin;
-    const crash = createDeferred<void>();
+    const crash = Promise.withResolvers<void>();
     let left = operations;
     disk.beforeOperation = () => {
       if (left-- <= 0) crash.resolve();

@@ -3,7 +3,6 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { createDeferred } from '../../../src/toolkit/base/index.js';
 import type { Disk } from '../../../src/toolkit/storage/disk.js';
 import { durableStorage } from '../../../src/toolkit/storage/durable-storage.js';
 import { systemError } from '../../../src/toolkit/storage/simulated.js';
@@ -207,7 +206,7 @@ describe('on this machine', () => {
     writeFileSync(others, new Uint8Array(400_000));
     try {
       const storage = durableStorage(directory, { segmentBytes: 65_536 });
-      const full = createDeferred<void>();
+      const full = Promise.withResolvers<void>();
       const log = await storage.open({ nodeId: NODE_A, onDiskFull: () => full.resolve() });
       let acknowledged = 0;
       const appends = Array.from({ length: 300 }, async (_, place) => {

@@ -1,5 +1,4 @@
 import { describe, expect, it } from 'vitest';
-import { createDeferred } from '../../../src/toolkit/base/index.js';
 import { memoryStorage } from '../../../src/toolkit/storage/memory-storage.js';
 import { SimulatedDisk } from '../../../src/toolkit/storage/simulated.js';
 import { getStatistics } from '../../../src/toolkit/storage/storage.js';
@@ -32,8 +31,8 @@ describe('group commit', () => {
   it('appends during a flush share the next one', async () => {
     const disk = new SimulatedDisk();
     await withLog(disk, async (log) => {
-      const gate = createDeferred<void>();
-      const begun = createDeferred<void>();
+      const gate = Promise.withResolvers<void>();
+      const begun = Promise.withResolvers<void>();
       disk.beforeOperation = (operation) => {
         if (operation !== 'fdatasync') return undefined;
         begun.resolve();
@@ -58,8 +57,8 @@ describe('group commit', () => {
   it('no append resolves before its flush', async () => {
     const disk = new SimulatedDisk();
     await withLog(disk, async (log) => {
-      const gate = createDeferred<void>();
-      const begun = createDeferred<void>();
+      const gate = Promise.withResolvers<void>();
+      const begun = Promise.withResolvers<void>();
       let resolved = false;
       disk.beforeOperation = (operation) => {
         if (operation !== 'fdatasync') return undefined;
@@ -79,7 +78,7 @@ describe('group commit', () => {
     const disk = new SimulatedDisk();
     const log = await openOn(disk);
     await log.append(batch(1, 1, 1, 3_000));
-    const gate = createDeferred<void>();
+    const gate = Promise.withResolvers<void>();
     disk.beforeOperation = (operation) => (operation === 'rename' ? gate.promise : undefined);
     // The next segment is still being prepared. The third batch arrives while the second waits for it.
     const second = log.append(batch(2, 2, 1, 3_000));

@@ -2,7 +2,6 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { hostname, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { createDeferred } from '../../../src/toolkit/base/index.js';
 import type { Index } from '../../../src/toolkit/raft/index.js';
 import {
   durableStorage,
@@ -36,10 +35,10 @@ it(
     const directory = join(mkdtempSync(join(tmpdir(), 'decoraft-inspect-')), 'data');
     onTestFinished(() => rmSync(join(directory, '..'), { recursive: true, force: true }));
     const log = await durableStorage(directory, { segmentBytes: 4_096 }).open({ nodeId: NODE_A });
-    const progress = { isEnded: false, durable: 0, limit: 0, resumed: createDeferred<void>() };
+    const progress = { isEnded: false, durable: 0, limit: 0, resumed: Promise.withResolvers<void>() };
     const write = async (): Promise<void> => {
       for (let index = 1; !progress.isEnded; index++) {
-        if (index > progress.limit) await (progress.resumed = createDeferred()).promise;
+        if (index > progress.limit) await (progress.resumed = Promise.withResolvers()).promise;
         await log.append(batch(index, index, 1, 300));
         progress.durable = index;
         if (index % 100 !== 0) continue;

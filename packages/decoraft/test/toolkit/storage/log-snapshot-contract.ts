@@ -150,8 +150,7 @@ export function logSnapshotContract(name: string, createStorage: () => Storage |
       expect(stored).toMatchObject(createDescription(whole));
       for (const index of [3, 5, 7]) await save(log, snapshot(index, 1));
       for (const from of [0, 1, 700_001, 1_000_000]) {
-        const pieces: Uint8Array[] = [];
-        for await (const piece of stored!.chunks(from)) pieces.push(piece);
+        const pieces = await Array.fromAsync(stored!.chunks(from));
         expect(Buffer.concat(pieces).equals(whole.data.subarray(from))).toBe(true);
       }
       await stored!.close();

@@ -1,6 +1,6 @@
 import { crc32 } from 'node:zlib';
 import { describe, expect, it } from 'vitest';
-import { createDeferred, seededRandom } from '../../../src/toolkit/base/index.js';
+import { seededRandom } from '../../../src/toolkit/base/index.js';
 import type { Entry } from '../../../src/toolkit/raft/index.js';
 import { SimulatedDisk, systemError } from '../../../src/toolkit/storage/simulated.js';
 import { openOn, RecordingLogger, segmentFile } from './support/durable.js';
@@ -69,7 +69,7 @@ describe('reading entries back from disk', () => {
   it('keeps replacing entries in memory until they are durable themselves', async () => {
     const disk = new SimulatedDisk();
     const log = await openOn(disk, undefined, { cacheBytes: 0 });
-    const [first, second] = [createDeferred<void>(), createDeferred<void>()];
+    const [first, second] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
     const gates = [first.promise, second.promise];
     disk.beforeOperation = (operation) => (operation === 'fdatasync' ? gates.shift() : undefined);
     const before = log.append(batch(1, 5, 1));

@@ -1,5 +1,4 @@
 import { describe, expect, it } from 'vitest';
-import { createDeferred } from '../../../src/toolkit/base/index.js';
 import { decodeSegmentHeader, encodeSegmentHeader } from '../../../src/toolkit/storage/log/segment.js';
 import { SimulatedDisk } from '../../../src/toolkit/storage/simulated.js';
 import { openOn, catchRejection, SALT, SEGMENT_BYTES, segmentFile, withLog } from './support/durable.js';
@@ -230,7 +229,7 @@ describe('a segment after a crash', () => {
     for (let seed = 1; seed <= 20; seed++) {
       const disk = new SimulatedDisk(seed);
       const log = await openOn(disk);
-      const begun = createDeferred<void>();
+      const begun = Promise.withResolvers<void>();
       disk.beforeOperation = (operation) => {
         if (operation !== 'fsyncDirectory') return undefined;
         begun.resolve();

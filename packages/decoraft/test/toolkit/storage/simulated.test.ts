@@ -1,5 +1,4 @@
 import { describe, expect, it } from 'vitest';
-import { createDeferred } from '../../../src/toolkit/base/index.js';
 import { type DiskOperation, SimulatedDisk, systemError } from '../../../src/toolkit/storage/simulated.js';
 
 const bytes = (length: number, value: number): Uint8Array => new Uint8Array(length).fill(value);
@@ -109,7 +108,7 @@ describe('a simulated disk', () => {
     const process = disk.forProcess();
     const file = await process.open('data/file', 'existing');
     const begun: DiskOperation[] = [];
-    const gate = createDeferred<void>();
+    const gate = Promise.withResolvers<void>();
     disk.beforeOperation = (operation) => {
       begun.push(operation);
       return gate.promise;

@@ -1,5 +1,4 @@
 import { describe, expect, it } from 'vitest';
-import { createDeferred } from '../../../src/toolkit/base/index.js';
 import { durableStorage } from '../../../src/toolkit/storage/durable-storage.js';
 import {
   type DiskFault,
@@ -41,8 +40,8 @@ function snapshotsOn(disk: SimulatedDisk): readonly string[] {
 
 /** Delays one operation. `begun` resolves when the operation starts. */
 function holdUp(disk: SimulatedDisk, operation: DiskOperation, path: string) {
-  const begun = createDeferred<void>();
-  const gate = createDeferred<void>();
+  const begun = Promise.withResolvers<void>();
+  const gate = Promise.withResolvers<void>();
   disk.beforeOperation = (requested, on) => {
     if (requested !== operation || on !== path) return undefined;
     begun.resolve();

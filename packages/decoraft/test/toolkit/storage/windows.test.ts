@@ -48,8 +48,7 @@ it('replaces a snapshot while it is read', async () => {
   const reader = await log.readSnapshot();
   await receive(log, snapshot(3, 1, 20));
   expect(await read(log)).toEqual(snapshot(3, 1, 20));
-  const chunks: Uint8Array[] = [];
-  for await (const chunk of reader!.chunks()) chunks.push(chunk);
+  const chunks = await Array.fromAsync(reader!.chunks());
   expect(Buffer.concat(chunks)).toHaveLength(10);
 });
 

@@ -1,4 +1,5 @@
 import { createCipheriv, createDecipheriv, hkdfSync, randomBytes } from 'node:crypto';
+import { crc32 } from 'node:zlib';
 import {
   areEqualBytes,
   ByteReader,
@@ -8,7 +9,6 @@ import {
   NO_BYTES,
   unknownFormat,
 } from '../../../toolkit/base/index.js';
-import { crc32 } from '../../../toolkit/storage/index.js';
 
 const MAGIC = new TextEncoder().encode('DECOARCH');
 const FORMAT_VERSION = 3;

@@ -210,8 +210,7 @@ export class History {
   async readSegment(object: SegmentObject): Promise<ArchivedSegment> {
     const frames = this.#read(getSegmentKey(object));
     const origin = await readHead(frames);
-    const chunks: Uint8Array[] = [];
-    for await (const frame of frames) chunks.push(frame);
+    const chunks = await Array.fromAsync(frames);
     const reader = new ByteReader(concatBytes(chunks));
     const entries: Entry[] = [];
     for (let index = object.firstIndex; index <= object.lastIndex; index++) {

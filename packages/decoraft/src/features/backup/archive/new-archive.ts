@@ -1,9 +1,9 @@
 import { fileURLToPath, pathToFileURL } from 'node:url';
+import { crc32 } from 'node:zlib';
 import { DecoraftError, systemRandom } from '../../../toolkit/base/index.js';
 import { DEFAULT_GROUP } from '../../../toolkit/protocol/index.js';
 import type { Entry } from '../../../toolkit/raft/index.js';
 import {
-  crc32,
   type ExportedSnapshot,
   getPathKind,
   makeDirectory,

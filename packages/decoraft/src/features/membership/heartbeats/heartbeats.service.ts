@@ -85,7 +85,7 @@ export class Heartbeats extends RpcService {
 
   /**
    * Checks the ID of each heartbeat on the node that receives it, because a forwarded one has the rights of a node.
-   * The handlers cannot do that without a context, which would slow down every promise on Node.js 20.
+   * The handlers cannot do that themselves, because they run without a context.
    */
   override get methods(): readonly Method[] {
     return (super.methods as readonly UnaryMethod[]).map((method): UnaryMethod => ({

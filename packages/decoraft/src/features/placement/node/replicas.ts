@@ -1,5 +1,4 @@
 import {
-  createDeferred,
   DecoraftError,
   getDetail,
   getErrorMessage,
@@ -192,7 +191,7 @@ export class Replicas {
   async #run(name: string, group: GroupDescription, onResumed: () => void): Promise<Outcome> {
     const { groups, view } = this.#options;
     const raft = this.#create(name, group);
-    const ended = createDeferred<Outcome>();
+    const ended = Promise.withResolvers<Outcome>();
     const end = (outcome: Outcome): void => {
       // In the same turn, so that clients continue through the relay.
       groups.closeMembership(name).catch(() => undefined);

@@ -1,4 +1,4 @@
-import { createDeferred, type DecoraftError } from '../../../toolkit/base/index.js';
+import type { DecoraftError } from '../../../toolkit/base/index.js';
 import { type Cluster, ResumingWatcher } from '../../../toolkit/client/index.js';
 import { ShardWeightsClient } from './generated/shard-weights.client.js';
 
@@ -24,7 +24,7 @@ export function withWeights(ids: readonly string[], view: WeightsView | undefine
 
 /** Keeps the weights of a machine up to date in this process. Versions only go back after a restore. */
 export class WeightsWatcher {
-  readonly #ended = createDeferred<DecoraftError | undefined>();
+  readonly #ended = Promise.withResolvers<DecoraftError | undefined>();
   #follower: ResumingWatcher<WeightsView> | undefined;
   #listener: (() => void) | undefined;
   #view: WeightsView = { version: -1, weights: [] };

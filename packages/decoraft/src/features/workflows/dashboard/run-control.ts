@@ -229,9 +229,7 @@ export function describeReport(
 ): readonly string[] {
   const idsByReason = new Map<string, string[]>();
   for (const { id, reason } of refused) {
-    const ids = idsByReason.get(reason) ?? [];
-    ids.push(id);
-    idsByReason.set(reason, ids);
+    idsByReason.getOrInsert(reason, []).push(id);
   }
   const lines = [
     `${action}: ${isDryRun ? 'possible' : 'done'} for ${countRuns(accepted)}, refused by ${countRuns(refused.length)}.`,

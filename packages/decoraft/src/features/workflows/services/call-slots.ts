@@ -1,4 +1,4 @@
-import { type Clock, createDeferred, getCeiling, Ledger, sleep } from '../../../toolkit/base/index.js';
+import { type Clock, getCeiling, Ledger, sleep } from '../../../toolkit/base/index.js';
 import type { Account } from '../../../toolkit/rpc/index.js';
 
 /** The largest fraction of a service's slots that the runs of one user may take. */
@@ -119,7 +119,7 @@ export class ReplyPacer {
     if (!account) return propose();
     const previous = this.#lastTurns.get(account);
     if (!previous && getDelayMs(account) === 0) return propose();
-    const turn = createDeferred<void>();
+    const turn = Promise.withResolvers<void>();
     this.#lastTurns.set(account, turn.promise);
     try {
       await slots.freeDuring(this.#waitAfter(previous, account));

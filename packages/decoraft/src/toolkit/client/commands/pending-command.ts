@@ -1,7 +1,5 @@
 import {
   amendError,
-  createDeferred,
-  type Deferred,
   DecoraftError,
   getDetail,
   getErrorMessageWithoutCode,
@@ -68,7 +66,7 @@ export class PendingCommand {
   /** Removes the listener from its signal. */
   removeListener: (() => void) | undefined;
 
-  #settled: Deferred<void> | undefined;
+  #settled: PromiseWithResolvers<void> | undefined;
 
   /** @param first The same command in the group that it has left. */
   constructor(
@@ -103,7 +101,7 @@ export class PendingCommand {
   }
 
   whenSettled(): Promise<void> {
-    return (this.#settled ??= createDeferred()).promise;
+    return (this.#settled ??= Promise.withResolvers()).promise;
   }
 
   markSettled(): void {

@@ -1,4 +1,4 @@
-import { type Clock, createDeferred, DecoraftError, type Deferred, type Timer } from '../../base/index.js';
+import { type Clock, DecoraftError, type Timer } from '../../base/index.js';
 import type { SessionId } from '../../protocol/index.js';
 
 /** The rest of the session's timeout allows for clock drift, and for a holder to stop its work. */
@@ -18,7 +18,7 @@ export class SessionDoubt {
   #certainty: AbortController | undefined;
   #untilMs = -Infinity;
   #timer: Timer | undefined;
-  #nextConfirmation: Deferred<AbortSignal> | undefined;
+  #nextConfirmation: PromiseWithResolvers<AbortSignal> | undefined;
 
   constructor(session: SessionId, clock: Clock) {
     this.session = session;
@@ -33,7 +33,7 @@ export class SessionDoubt {
 
   /** Resolves with {@link signal} after the next confirmation. Rejects when the session ends. */
   whenConfirmed(): Promise<AbortSignal> {
-    return (this.#nextConfirmation ??= createDeferred()).promise;
+    return (this.#nextConfirmation ??= Promise.withResolvers()).promise;
   }
 
   /** Records the confirmation of a heartbeat that was sent at the monotonic time `sentMs`. */

@@ -1,7 +1,6 @@
 import {
   amendError,
   type Clock,
-  createDeferred,
   DecoraftError,
   onAbort,
   type Resolvers,
@@ -20,7 +19,7 @@ import { type CallOptions, checkCallOptions, DEFAULT_TIMEOUT_MS } from './option
 export class CallTracker {
   readonly #clock: Clock;
   readonly #pending = new WaitQueue<PendingCall>();
-  readonly #idle = createDeferred<void>();
+  readonly #idle = Promise.withResolvers<void>();
   #phase: 'open' | 'draining' | 'closed' = 'open';
 
   constructor(clock: Clock) {

@@ -9,10 +9,8 @@
  * With `allowVisitor`, the visitor is one more user, whose token is `VISITOR_TOKEN`.
  */
 import {
-  createDeferred,
   createRefusal,
   DecoraftError,
-  type Deferred,
   EventEmitter,
   getDetail,
   getErrorMessageWithoutCode,
@@ -45,7 +43,7 @@ export type HeldCall = (failure: DecoraftError | undefined) => void;
 /** A call of {@link Login.refresh} in progress. */
 interface Refresh {
   /** Resolves when a node has accepted the token, or the client is logged out. Set once there is a token. */
-  verified?: Deferred<void>;
+  verified?: PromiseWithResolvers<void>;
   readonly held: HeldCall[];
 }
 
@@ -150,7 +148,7 @@ export class Login extends EventEmitter<LoginEvents> {
     }
     if (this.#refresh !== refresh) return;
     this.#source.resetBackoff();
-    const verified = createDeferred<void>();
+    const verified = Promise.withResolvers<void>();
     refresh.verified = verified;
     // A node closes the channel if the token has another user. The client then reconnects.
     for (const channel of this.#channels)

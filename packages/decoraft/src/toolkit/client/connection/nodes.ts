@@ -1,6 +1,5 @@
 import {
   type Clock,
-  createDeferred,
   DecoraftError,
   getErrorMessageWithoutCode,
   hasCode,
@@ -412,7 +411,7 @@ export class NodeRouter {
   ): Promise<Route> {
     const dial = (addresses: readonly string[]): Promise<Route> =>
       Promise.any(addresses.map((address) => this.to(address, signal)));
-    const { promise, reject, resolve } = createDeferred<Route>();
+    const { promise, reject, resolve } = Promise.withResolvers<Route>();
     const redial = (): void => {
       timer = this.#clock.after(FALLBACK_MS, redial);
       dial([...configured, ...others]).then(resolve, () => undefined);

@@ -1,4 +1,4 @@
-import { DecoraftError, isWellFormed, MAX_INT32, PRINCIPAL_METADATA } from '../../base/index.js';
+import { DecoraftError, MAX_INT32, PRINCIPAL_METADATA } from '../../base/index.js';
 import type { Consistency } from '../../protocol/index.js';
 
 /**
@@ -28,7 +28,7 @@ export function checkMetadata(metadata: unknown): asserts metadata is Metadata {
       throw invalid(`key ${quoted} ${message}`);
     }
     if (typeof value !== 'string') throw invalid(`value of ${quoted} must be a string, got ${typeof value}`);
-    if (!isWellFormed(value)) throw invalid(`value of ${quoted} contains an unpaired surrogate`);
+    if (!value.isWellFormed()) throw invalid(`value of ${quoted} contains an unpaired surrogate`);
   }
 }
 

@@ -1,11 +1,4 @@
-import {
-  type Clock,
-  createDeferred,
-  DecoraftError,
-  type Deferred,
-  type Random,
-  withTimeout,
-} from '../../base/index.js';
+import { type Clock, DecoraftError, type Random, withTimeout } from '../../base/index.js';
 import { type ClientCredentials, resolveToken } from '../../rpc/index.js';
 
 const TIMEOUT_MS = 10_000;
@@ -32,7 +25,7 @@ export interface TokenSourceOptions {
 /** Calls the token function for all connections of a client: once at a time, with a timeout and a backoff. */
 export class TokenSource {
   readonly #options: TokenSourceOptions;
-  #pending: Deferred<string> | undefined;
+  #pending: PromiseWithResolvers<string> | undefined;
   #calledMs = -Infinity;
   #failureCount = 0;
   #backoff: { readonly error: DecoraftError; readonly untilMs: number } | undefined;
@@ -72,7 +65,7 @@ export class TokenSource {
    * @throws DecoraftError `Unavailable` if the function throws or times out, `Unauthenticated` if it has no token.
    */
   fetchNow(): Promise<string> {
-    const call = createDeferred<string>();
+    const call = Promise.withResolvers<string>();
     if (this.#pending) call.promise.then(this.#pending.resolve, this.#pending.reject);
     this.#pending = call;
     void this.#call(call);
@@ -93,7 +86,7 @@ export class TokenSource {
     this.#backoff = undefined;
   }
 
-  async #call(call: Deferred<string>): Promise<void> {
+  async #call(call: PromiseWithResolvers<string>): Promise<void> {
     const { clock, closed, onToken } = this.#options;
     this.#calledMs = clock.monotonicMs();
     const fetching = withTimeout(clock, TIMEOUT_MS, this.#resolve(), createTimeoutError, closed);

@@ -1,7 +1,5 @@
 import {
-  createDeferred,
   type DecoraftError,
-  type Deferred,
   failRunningStream,
   getDetail,
   getErrorMessage,
@@ -118,8 +116,8 @@ export interface SubscriptionFeed {
 
 /** A subscription in the client: filled by the event dispatcher, consumed by a loop. */
 export class ClientSubscription implements Subscription<unknown> {
-  readonly #registered = createDeferred<void>();
-  readonly #ended = createDeferred<DecoraftError | undefined>();
+  readonly #registered = Promise.withResolvers<void>();
+  readonly #ended = Promise.withResolvers<DecoraftError | undefined>();
   /** The machine or entity whose events it receives. Set before its registration. */
   target: CallTarget = { machine: '' };
   #feed: SubscriptionFeed;
@@ -139,7 +137,7 @@ export class ClientSubscription implements Subscription<unknown> {
   /** Set if the consumer's signal ended the subscription. */
   #aborted: { readonly reason: unknown } | undefined;
   #hasLostConnection = false;
-  #wake: Deferred<void> | undefined;
+  #wake: PromiseWithResolvers<void> | undefined;
 
   constructor(feed: SubscriptionFeed) {
     this.#feed = feed;
@@ -347,7 +345,7 @@ export class ClientSubscription implements Subscription<unknown> {
         this.#feed.resume();
       }
       // Two loops may share one subscription: both are woken, and one of them gets the next event.
-      this.#wake ??= createDeferred<void>();
+      this.#wake ??= Promise.withResolvers<void>();
       await this.#wake.promise;
     }
   }

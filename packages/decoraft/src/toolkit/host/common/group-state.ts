@@ -1,7 +1,6 @@
 import {
   ByteReader,
   ByteWriter,
-  createDeferred,
   DecoraftError,
   hash128,
   hash32,
@@ -306,7 +305,7 @@ export class GroupStateView {
   readonly #members: Uint8Array;
   readonly #replica: ReplicaView;
   readonly #sections: readonly Section[];
-  readonly #closed = createDeferred<void>();
+  readonly #closed = Promise.withResolvers<void>();
 
   constructor({ members, metadata, replica, sections }: GroupViewOptions) {
     this.metadata = metadata;

@@ -1,9 +1,7 @@
 import {
   type CheckAccess,
-  createDeferred,
   createRefusal,
   DecoraftError,
-  type Deferred,
   getErrorMessage,
   type Wait,
 } from '../../base/index.js';
@@ -146,7 +144,7 @@ export class MachineUpgradeCoordinator implements Duty {
   #disputed: readonly MachineId[] = [];
   /** The round of queries or the proposal in flight. Never rejects. */
   #round: Promise<void> | undefined;
-  #firstRounds: Deferred<void> | undefined;
+  #firstRounds: PromiseWithResolvers<void> | undefined;
   #nextMs = 0;
   #retryMs = MIN_RETRY_MS;
 
@@ -207,7 +205,8 @@ export class MachineUpgradeCoordinator implements Duty {
     this.#waiting = [];
     // Any difference counts: one that could wait for its first use may become urgent by an entry that is not applied yet.
     const allMachines = new Set(Array.from(node.replica.machines.runnable(), ({ id }) => id));
-    if (isNewGroup(node) || this.#hasDueUpgrades(node, allMachines)) this.#firstRounds ??= createDeferred();
+    if (isNewGroup(node) || this.#hasDueUpgrades(node, allMachines))
+      this.#firstRounds ??= Promise.withResolvers();
     void this.#runFirstRounds(node);
   }
 

@@ -1,4 +1,4 @@
-import { type Clock, createDeferred, type Deferred, unreachable } from '../../base/index.js';
+import { type Clock, unreachable } from '../../base/index.js';
 import type { MachineDefinition } from '../../protocol/index.js';
 import type { Configuration, Entry, Index, LogStore, Raft, SnapshotMetadata } from '../../raft/index.js';
 import {
@@ -85,7 +85,7 @@ export class ApplyLoop {
   /** The time spent since the last report to the listener. */
   #unreportedMs = 0;
   /** Set while the first queued entry has paused, see `Replica.apply`. */
-  #paused: Deferred<void> | undefined;
+  #paused: PromiseWithResolvers<void> | undefined;
   /** Whether the first queued entry waits for `Containment`. */
   #isWaiting = false;
   #isResuming = false;
@@ -95,7 +95,7 @@ export class ApplyLoop {
   #reportedIndex = 0;
   #isClosing = false;
   #isStopped = false;
-  #restoring: Deferred<void> | undefined;
+  #restoring: PromiseWithResolvers<void> | undefined;
 
   constructor(options: ApplyLoopOptions) {
     this.#options = options;
@@ -334,7 +334,7 @@ export class ApplyLoop {
       if (!applied) {
         if (this.#isStopped) return;
         this.#isWaiting = group.replica.calls.isSuspended;
-        this.#paused ??= createDeferred();
+        this.#paused ??= Promise.withResolvers();
         this.#entryMs = clock.monotonicMs() - entryStartMs;
         break;
       }
@@ -371,7 +371,7 @@ export class ApplyLoop {
   async #restore({ index }: SnapshotMetadata): Promise<void> {
     const { containment, group, listener, log, proposals, reads, verification, yieldToEventLoop } =
       this.#options;
-    this.#restoring = createDeferred();
+    this.#restoring = Promise.withResolvers();
     try {
       this.#endPause();
       await listener.beforeRestore();

@@ -1,10 +1,8 @@
 import {
   type CheckAccess,
   type Clock,
-  createDeferred,
   createRefusal,
   DecoraftError,
-  type Deferred,
   getErrorMessageWithoutCode,
   type Logger,
   type Principal,
@@ -289,8 +287,7 @@ class EventAcknowledgements {
   readonly #positions = new Map<Account | undefined, Map<SubscriptionId, EventPosition>>();
 
   note(id: SubscriptionId, position: EventPosition, account: Account | undefined): void {
-    const own = this.#positions.get(account) ?? new Map<SubscriptionId, EventPosition>();
-    this.#positions.set(account, own);
+    const own = this.#positions.getOrInsertComputed(account, () => new Map());
     const known = own.get(id);
     if (!known || compareEventPositions(position, known) > 0) own.set(id, position);
   }
@@ -357,7 +354,7 @@ export class SessionEventStream implements AsyncIterator<Uint8Array, undefined> 
   #endedRecords: SubscriptionEndedRecord[] = [];
   /** The items so far, with the one being created. The first confirms the stream, even if it is empty. */
   #itemCount = 0;
-  #reader: Deferred<Item> | undefined;
+  #reader: PromiseWithResolvers<Item> | undefined;
   #end: { readonly error: DecoraftError | undefined } | undefined;
 
   constructor(
@@ -441,7 +438,7 @@ export class SessionEventStream implements AsyncIterator<Uint8Array, undefined> 
   next(): Promise<Item> {
     if (this.#end?.error) return Promise.reject(this.#end.error);
     if (this.#end) return Promise.resolve({ done: true, value: undefined });
-    const reader = createDeferred<Item>();
+    const reader = Promise.withResolvers<Item>();
     this.#reader = reader;
     if (this.#hasItem) this.#port.requestFlush(this);
     return reader.promise;

@@ -1,4 +1,4 @@
-import { createDeferred, DecoraftError, type Deferred } from '../../base/index.js';
+import { DecoraftError } from '../../base/index.js';
 import { NO_NODE, nodeId, type NodeId, type Raft, type Ready } from '../../raft/index.js';
 import { createClosedError } from '../common/errors.js';
 import type { NodeState } from '../common/node-view.js';
@@ -30,7 +30,7 @@ export class Leadership {
   readonly #options: RaftNodeOptions;
   readonly #parts: LeadershipParts;
   /** The callers that wait for a transfer. */
-  readonly #waiting = new Set<Deferred<void>>();
+  readonly #waiting = new Set<PromiseWithResolvers<void>>();
   #state: NodeState;
   #raftState: NodeState;
   /** Monotonic time at which this node started or last had a leader. */
@@ -145,7 +145,7 @@ export class Leadership {
   async #untilResigned(): Promise<void> {
     // The core has cancelled a transfer that takes longer.
     const limitMs = 2 * getElectionTimeoutMs(this.#options.settings);
-    const ended = createDeferred<void>();
+    const ended = Promise.withResolvers<void>();
     this.#waiting.add(ended);
     const timer = this.#options.ports.clock.after(limitMs, () =>
       ended.reject(

@@ -1,11 +1,11 @@
-import { createDeferred, createRefusal, DecoraftError, type Deferred } from '../../base/index.js';
+import { createRefusal, DecoraftError } from '../../base/index.js';
 import type { Raft, ReadProof, ReadState } from '../../raft/index.js';
 import type { Replica } from '../../state-machine/index.js';
 
 /** Reads that arrived together and share one confirmation. */
 interface Batch {
   readonly proof: ReadProof;
-  readonly confirmed: Deferred<number>;
+  readonly confirmed: PromiseWithResolvers<number>;
   size: number;
   /** Contexts of the requests to the core. A response to any of them confirms the batch. */
   readonly contexts: number[];
@@ -21,7 +21,7 @@ export interface ReadCaller {
 interface WaitingForIndex {
   readonly index: number;
   readonly caller: ReadCaller | undefined;
-  readonly deferred: Deferred<void>;
+  readonly deferred: PromiseWithResolvers<void>;
 }
 
 export interface LinearizableReadsOptions {
@@ -101,7 +101,7 @@ export class LinearizableReads {
   async waitApplied(index: number, caller?: ReadCaller): Promise<void> {
     this.#assertCapacity();
     if (this.#options.node.replica.appliedIndex >= index) return;
-    const deferred = createDeferred<void>();
+    const deferred = Promise.withResolvers<void>();
     this.#waiting.push({ index, caller, deferred });
     this.#pending++;
     try {
@@ -115,7 +115,7 @@ export class LinearizableReads {
     this.#assertCapacity();
     let batch = this.#queue.find((queued) => queued.proof === proof);
     if (!batch) {
-      batch = { proof, confirmed: createDeferred<number>(), size: 0, contexts: [], ticks: 0 };
+      batch = { proof, confirmed: Promise.withResolvers<number>(), size: 0, contexts: [], ticks: 0 };
       this.#queue.push(batch);
     }
     batch.size++;

@@ -83,8 +83,8 @@ export class LocalEventObservers implements LocalEventListener {
       throw new DecoraftError('Overloaded', `this node already has ${MAX_OBSERVERS} listeners, the maximum`);
     }
     const observer: Observer = { key, listener, runInContext: captureContext() };
-    const observers = this.#byKey.get(key) ?? new Set();
-    this.#byKey.set(key, observers.add(observer));
+    const observers = this.#byKey.getOrInsertComputed(key, () => new Set());
+    observers.add(observer);
     this.#updateCount(key, 1);
     return () => this.#remove(observer);
   }

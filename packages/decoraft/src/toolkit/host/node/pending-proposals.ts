@@ -1,11 +1,4 @@
-import {
-  type Clock,
-  createDeferred,
-  createRefusal,
-  type DecoraftError,
-  type Deferred,
-  SequenceMap,
-} from '../../base/index.js';
+import { type Clock, createRefusal, type DecoraftError, SequenceMap } from '../../base/index.js';
 import type { Raft } from '../../raft/index.js';
 import type { Applied } from '../../state-machine/index.js';
 import { createUnknownOutcomeError, toProposalError } from '../common/errors.js';
@@ -28,7 +21,7 @@ interface PendingProposal {
   term: number;
   readonly bytes: number;
   readonly sinceMs: number;
-  readonly deferred: Deferred<TimedApplied>;
+  readonly deferred: PromiseWithResolvers<TimedApplied>;
 }
 
 /**
@@ -139,10 +132,10 @@ export class PendingProposals {
   #create(term: number, bytes: number): PendingProposal {
     this.#bytes += bytes;
     this.#meters.pendingProposals++;
-    return { term, bytes, sinceMs: this.#clock.monotonicMs(), deferred: createDeferred() };
+    return { term, bytes, sinceMs: this.#clock.monotonicMs(), deferred: Promise.withResolvers() };
   }
 
-  #release({ bytes, deferred }: PendingProposal): Deferred<TimedApplied> {
+  #release({ bytes, deferred }: PendingProposal): PromiseWithResolvers<TimedApplied> {
     this.#bytes -= bytes;
     this.#meters.pendingProposals--;
     return deferred;

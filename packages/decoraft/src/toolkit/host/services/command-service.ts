@@ -1,7 +1,5 @@
 import {
-  createDeferred,
   DecoraftError,
-  type Deferred,
   getErrorMessageWithoutCode,
   getDetail,
   hasCode,
@@ -88,7 +86,7 @@ export class CommandService implements Duty {
   /** By session: resolves when its last waiting request has been appended, or with the reason why not. */
   readonly #lines = new Map<SessionId, Promise<DecoraftError | undefined>>();
   /** Set while commands wait for a new leader. */
-  #awaitedElection: { readonly ended: Deferred<void>; readonly timer: Timer } | undefined;
+  #awaitedElection: { readonly ended: PromiseWithResolvers<void>; readonly timer: Timer } | undefined;
 
   constructor(options: CommandServiceOptions) {
     this.#options = options;
@@ -277,7 +275,7 @@ export class CommandService implements Duty {
    */
   #nextLeader(): Promise<void> {
     this.#awaitedElection ??= {
-      ended: createDeferred(),
+      ended: Promise.withResolvers(),
       timer: this.#host.ports.clock.after(2 * getElectionTimeoutMs(this.#options.settings), () =>
         this.#endElection(),
       ),

@@ -5,9 +5,7 @@
 import {
   areEqualBytes,
   type CheckAccess,
-  createDeferred,
   DecoraftError,
-  type Deferred,
   getDetail,
   getErrorMessageWithoutCode,
 } from '../../base/index.js';
@@ -126,7 +124,7 @@ export class LiveStream {
   /** The queries whose permission is due for a check. */
   readonly #unchecked = new Set<LiveQuery>();
   /** Set while the client can take another item. */
-  #nextItem: Deferred<Uint8Array> | undefined;
+  #nextItem: PromiseWithResolvers<Uint8Array> | undefined;
   #isTurnPlanned = false;
   #error: DecoraftError | undefined;
 
@@ -232,7 +230,7 @@ export class LiveStream {
   /** Waits for changed results. Rejects with the error passed to {@link end}. */
   nextItem(): Promise<Uint8Array> {
     if (this.#error) return Promise.reject(this.#error);
-    this.#nextItem = createDeferred();
+    this.#nextItem = Promise.withResolvers();
     this.#planTurn();
     return this.#nextItem.promise;
   }

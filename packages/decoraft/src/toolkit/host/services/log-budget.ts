@@ -8,7 +8,6 @@
  *
  * The estimates only decide when a command is appended, never what it does.
  */
-import { createDeferred, type Deferred } from '../../base/index.js';
 import type { Call, SessionId } from '../../protocol/index.js';
 import type { Account } from '../../rpc/index.js';
 import type { TimedApplied } from '../node/pending-proposals.js';
@@ -37,7 +36,7 @@ interface Runs {
 class Usage {
   estimatedMs = 0;
   entryCount = 0;
-  #released: Deferred<void> | undefined;
+  #released: PromiseWithResolvers<void> | undefined;
 
   add(estimatedMs: number): void {
     this.estimatedMs += estimatedMs;
@@ -52,7 +51,7 @@ class Usage {
   }
 
   whenReleased(): Promise<void> {
-    this.#released ??= createDeferred();
+    this.#released ??= Promise.withResolvers();
     return this.#released.promise;
   }
 }

@@ -1,11 +1,4 @@
-import {
-  type CheckAccess,
-  createDeferred,
-  createRefusal,
-  DecoraftError,
-  hasCode,
-  withTimeout,
-} from '../../base/index.js';
+import { type CheckAccess, createRefusal, DecoraftError, hasCode, withTimeout } from '../../base/index.js';
 import {
   type Consistency,
   countOutcomeBytes,
@@ -61,7 +54,7 @@ export class QueryService implements Duty {
   readonly #settings: HostSettings;
   readonly #upgrades: MachineUpgradeCoordinator;
   readonly #counts = { local: 0, session: 0, lease: 0, linearizable: 0, behind: 0 };
-  #nextLeader = createDeferred<void>();
+  #nextLeader = Promise.withResolvers<void>();
 
   constructor(host: GroupHost, settings: HostSettings, upgrades: MachineUpgradeCoordinator) {
     this.#upgrades = upgrades;
@@ -77,7 +70,7 @@ export class QueryService implements Duty {
   leaderFound(node: RaftNode): void {
     if (!node.reads.hasCaughtUp) node.reads.linearize().catch(() => undefined);
     this.#nextLeader.resolve();
-    this.#nextLeader = createDeferred();
+    this.#nextLeader = Promise.withResolvers();
   }
 
   /** @throws DecoraftError If the query is invalid, or this node cannot answer it. */

@@ -1,12 +1,4 @@
-import {
-  ByteReader,
-  ByteWriter,
-  createDeferred,
-  DecoraftError,
-  type Deferred,
-  getErrorMessage,
-  retry,
-} from '../../base/index.js';
+import { ByteReader, ByteWriter, DecoraftError, getErrorMessage, retry } from '../../base/index.js';
 import {
   decodeProposal,
   encodeProposal,
@@ -84,7 +76,7 @@ export class DivergenceChecker {
   #proposedAtMs = -Infinity;
   readonly #stopping = new AbortController();
   /** Set while a snapshot waits for the view that is compared. */
-  #requestedView: Deferred<GroupStateView | undefined> | undefined;
+  #requestedView: PromiseWithResolvers<GroupStateView | undefined> | undefined;
 
   constructor(options: DivergenceCheckerOptions) {
     this.#options = options;
@@ -186,7 +178,7 @@ export class DivergenceChecker {
   async viewToCompare(): Promise<GroupStateView | undefined> {
     const { node, settings } = this.#options;
     if (settings.stateCheckEntries === 0 || !node.isLeader || this.#requestedView) return undefined;
-    const requestedView = createDeferred<GroupStateView | undefined>();
+    const requestedView = Promise.withResolvers<GroupStateView | undefined>();
     this.#requestedView = requestedView;
     await Promise.race([requestedView.promise, this.#proposeCheck()]);
     // The entry was not applied, or produced no view.

@@ -22,13 +22,7 @@
  * `docs/contributing/containment.md` shows why verdicts stay safe. `docs/operations/faults.md` lists what the
  * comparison cannot see.
  */
-import {
-  createDeferred,
-  createRefusal,
-  DecoraftError,
-  type Deferred,
-  type Logger,
-} from '../../base/index.js';
+import { createRefusal, DecoraftError, type Logger } from '../../base/index.js';
 import {
   type CallsDiffered,
   describeDifferingCalls,
@@ -85,7 +79,7 @@ export class Verification {
   readonly #options: VerificationOptions;
   readonly #check: DigestCheck;
   /** See {@link whenProgressed}. */
-  #progress: Deferred<void> | undefined;
+  #progress: PromiseWithResolvers<void> | undefined;
   #digestAtLastTick = 0;
   #logging: Promise<unknown> | undefined;
   #isStopped = false;
@@ -186,7 +180,7 @@ export class Verification {
 
   /** Resolves after the next entry, snapshot or tick, and when the node stops. */
   whenProgressed(): Promise<void> {
-    this.#progress ??= createDeferred();
+    this.#progress ??= Promise.withResolvers();
     return this.#progress.promise;
   }
 

@@ -2,7 +2,7 @@
  * Encoders of values. They return `false` if a value does not fit its type; the caller must then discard the
  * bytes written.
  */
-import { describeNonData, isWellFormed, MAX_ARGUMENT_DEPTH, MAX_VALUE_ITEMS } from '../../base/index.js';
+import { describeNonData, MAX_ARGUMENT_DEPTH, MAX_VALUE_ITEMS } from '../../base/index.js';
 import { isPlainObject } from '../schema.js';
 import { FORM, lengthOfNumber, type PositionalWriter, PRESENCE } from './buffers.js';
 import type { CodecFactory, PropertyCodec } from './compose.js';
@@ -90,7 +90,7 @@ function longText(to: PositionalWriter, value: string): boolean {
   const start = to.at + lengthOfNumber(value.length);
   const { written } = encoder.encodeInto(value, to.bytes.subarray(start));
   // `encodeInto` replaces lone surrogates; pure ASCII cannot contain any.
-  if (written !== value.length && !isWellFormed(value)) return false;
+  if (written !== value.length && !value.isWellFormed()) return false;
   const moved = to.at + lengthOfNumber(written);
   if (moved !== start) to.bytes.copyWithin(moved, start, start + written);
   to.number(written);

@@ -100,8 +100,8 @@ export class Seats {
   }
 
   #expose(seat: Seat): void {
-    const ofHost = this.#unclaimedByHost.get(seat.host) ?? new Set();
-    this.#unclaimedByHost.set(seat.host, ofHost.add(seat));
+    const ofHost = this.#unclaimedByHost.getOrInsertComputed(seat.host, () => new Set());
+    ofHost.add(seat);
     this.#unclaimed.add(seat);
     if (ofHost.size > this.#crowd.size) this.#crowd = ofHost;
   }

@@ -1,8 +1,6 @@
 import {
   ByteReader,
-  createDeferred,
   DecoraftError,
-  type Deferred,
   getErrorMessage,
   getErrorMessageWithoutCode,
   isUntrusted,
@@ -192,7 +190,7 @@ export class ServerConnection implements ConnectionEvents {
   /**
    * Set while there are too many unsent bytes. Resolves when they have been sent or the connection has ended.
    */
-  #congestion: Deferred<void> | undefined;
+  #congestion: PromiseWithResolvers<void> | undefined;
   #hasEnded = false;
   #isAuthenticating = false;
   /** Set after the hello of a user. */
@@ -536,7 +534,7 @@ export class ServerConnection implements ConnectionEvents {
     if (bufferedBytes > limits.maxBufferedBytes) {
       this.abort(`${bufferedBytes} bytes are unsent, above the limit of ${limits.maxBufferedBytes}`);
     } else if (bufferedBytes > limits.highWaterBytes && !this.#congestion) {
-      this.#congestion = createDeferred();
+      this.#congestion = Promise.withResolvers();
       this.#connection.pause();
     }
     this.#count('output', this.#account ? this.#batcher.heldBytes : bufferedBytes);

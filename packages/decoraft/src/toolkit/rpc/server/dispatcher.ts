@@ -298,7 +298,7 @@ export class Dispatcher {
     const items = acceptsItems
       ? this.#requestStreams.open(requestId, callerWindowBytes, registered.serviceLimiter)
       : undefined;
-    // Built-in streams open no subscriptions, and on Node 20 a context slows down all promises of the process.
+    // Built-in streams open no subscriptions, so they need no scope.
     const scope = isBuiltInService(registered.service)
       ? undefined
       : new StreamScope(fullName, (isIdle) => call.pass.setIdle(isIdle));

@@ -1,6 +1,6 @@
 /** Requests with bodies and responses that stream, for Node's HTTP server and for `fetch` handlers. */
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import { createDeferred, DecoraftError } from '../../base/index.js';
+import { DecoraftError } from '../../base/index.js';
 import { type ClientCertificate, formatAddress } from '../connection.js';
 import type { Intake } from '../security/gate.js';
 import type { Seat } from '../security/seats.js';
@@ -103,7 +103,7 @@ export class NodeRequest implements ApiRequest {
   readBody(intake: Intake): Promise<Uint8Array | undefined> {
     const request = this.#request;
     const body = new Body(intake);
-    const { promise, reject, resolve } = createDeferred<Uint8Array | undefined>();
+    const { promise, reject, resolve } = Promise.withResolvers<Uint8Array | undefined>();
     const add = (chunk: Uint8Array): void => {
       try {
         if (!body.add(chunk)) resolve(undefined);
@@ -158,7 +158,7 @@ async function writeChunks(response: ServerResponse, chunks: AsyncIterable<strin
 
 async function waitFor(response: ServerResponse, event: 'drain' | 'finish'): Promise<void> {
   if (response.destroyed) return;
-  const { promise, resolve } = createDeferred<void>();
+  const { promise, resolve } = Promise.withResolvers<void>();
   const timer = setTimeout(() => response.destroy(), WRITE_TIMEOUT_MS);
   response.on(event, resolve).on('close', resolve);
   await promise;

@@ -1,6 +1,5 @@
 import {
   afterEventLoopTurn,
-  createDeferred,
   DecoraftError,
   type DurationHistogram,
   FairLimiter,
@@ -94,7 +93,7 @@ export class RpcServer {
   readonly #connections = new Set<ServerConnection>();
   /** `Overloaded` starts at 0, so that a rate includes its first errors. */
   readonly #errors = new Map([['Overloaded', 0]]);
-  readonly #drained = createDeferred<void>();
+  readonly #drained = Promise.withResolvers<void>();
   #handlerWrapper: HandlerWrapper | undefined;
   #address: string;
   #listening: Promise<BoundListener> | undefined;

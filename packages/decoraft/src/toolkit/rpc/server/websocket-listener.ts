@@ -10,7 +10,6 @@ import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { type RawData, type WebSocket, WebSocketServer } from 'ws';
 import {
-  createDeferred,
   DecoraftError,
   getErrorMessage,
   type Logger,
@@ -282,7 +281,7 @@ const WORKERS_SHARE_PORT =
   'one node, so call startNode in a process of its own or in the primary, and only connect in the workers';
 
 async function listenOn(server: Server, host: string, port: number): Promise<void> {
-  const listening = createDeferred<void>();
+  const listening = Promise.withResolvers<void>();
   server.once('error', listening.reject);
   // Workers of `node:cluster` would otherwise share the port, and each would answer as the same node.
   // Without a host, Node binds `::` for both families, or `0.0.0.0` if the kernel has no IPv6.

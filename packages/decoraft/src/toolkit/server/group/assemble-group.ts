@@ -162,8 +162,7 @@ export function assembleGroup(options: GroupOptions): AssembledGroup {
   const lifecycle = new GroupLifecycle({ ...options, ...common, links, steps });
   const volume = getVolume(options);
   const diskSpace = new DiskSpace(volume, () => lifecycle.log?.measureSpace?.(), ports);
-  const runningGroups = runningGroupsByServer.get(server) ?? new Set();
-  runningGroupsByServer.set(server, runningGroups);
+  const runningGroups = runningGroupsByServer.getOrInsertComputed(server, () => new Set());
   const rpc = new GroupService({
     ...common,
     diskSpace,

@@ -106,9 +106,7 @@ export function listMethodsByTarget(
 ): MethodsByTarget {
   const byTarget = new Map<string, DeclaredMethod[]>();
   const add = (target: string, methods: readonly DeclaredMethod[]): void => {
-    const known = byTarget.get(target) ?? [];
-    known.push(...methods);
-    byTarget.set(target, known);
+    byTarget.getOrInsert(target, []).push(...methods);
   };
   for (const [target, machine] of owners.flatMap((owner) => [...owner.machines])) {
     const operations = getHostedOperations(machine).operations.filter(({ internal }) => !internal);

@@ -1,11 +1,4 @@
-import {
-  type Clock,
-  createDeferred,
-  DecoraftError,
-  type Deferred,
-  systemClock,
-  type Timer,
-} from '../../base/index.js';
+import { type Clock, DecoraftError, systemClock, type Timer } from '../../base/index.js';
 import { rpc, RpcService } from '../index.js';
 import type { HealthStatus } from './records.js';
 
@@ -29,7 +22,7 @@ export class Health extends RpcService {
   readonly #overrides = new Map<string, HealthStatus>();
   #isDraining = false;
   /** Shared by all watches. */
-  #waiting: { readonly due: Deferred<void>; readonly timer: Timer } | undefined;
+  #waiting: { readonly due: PromiseWithResolvers<void>; readonly timer: Timer } | undefined;
 
   constructor({ clock = systemClock, statusOf }: HealthOptions) {
     super();
@@ -108,7 +101,7 @@ export class Health extends RpcService {
 
   #nextCheck(): Promise<void> {
     this.#waiting ??= {
-      due: createDeferred(),
+      due: Promise.withResolvers(),
       timer: this.#clock.after(POLL_INTERVAL_MS, () => this.#notify()),
     };
     return this.#waiting.due.promise;

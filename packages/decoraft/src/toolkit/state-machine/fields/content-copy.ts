@@ -34,14 +34,7 @@ export class ContentCopy {
 
   /** Whether the command has taken the memory of the copy, as `transfer()` does. */
   get isDetached(): boolean {
-    if (this.#bytes?.length !== 0) return false;
-    // Node.js 20 lacks `ArrayBuffer.prototype.detached`.
-    try {
-      this.#bytes.at(0);
-      return false;
-    } catch {
-      return true;
-    }
+    return this.#bytes?.length === 0 && (this.#bytes.buffer as ArrayBuffer).detached;
   }
 
   get #timeMs(): number {

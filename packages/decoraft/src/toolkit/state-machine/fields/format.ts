@@ -1,10 +1,4 @@
-import {
-  type ByteReader,
-  type ByteWriter,
-  DecoraftError,
-  IDENTIFIER,
-  isWellFormed,
-} from '../../base/index.js';
+import { type ByteReader, type ByteWriter, DecoraftError, IDENTIFIER } from '../../base/index.js';
 
 /**
  * The tag before every value in a machine's state. Part of the disk format: never renumber.
@@ -71,7 +65,7 @@ export const IS_ARRAY = 4;
 export function writeText(writer: ByteWriter, text: string): void {
   const shortTag = TAG.shortText + text.length;
   if (shortTag <= 0xff && !NOT_ASCII.test(text)) return void writer.u8(shortTag).latin1(text);
-  if (isWellFormed(text)) return void writer.u8(TAG.text).text(text);
+  if (text.isWellFormed()) return void writer.u8(TAG.text).text(text);
   writer.u8(TAG.units).u32(text.length);
   for (let at = 0; at < text.length; at++) writer.u16(text.charCodeAt(at));
 }

@@ -45,8 +45,7 @@ export function copyTree(tree: unknown, mutables?: object[]): unknown {
     mutables?.push(content);
     return content;
   }
-  // On Node.js 20, each frozen result of a spread would get a hidden class of its own.
-  const copy = Object.assign({}, tree) as Properties;
+  const copy = { ...tree } as Properties;
   for (const key in copy) if (isReference(copy[key])) copy[key] = copyTree(copy[key], mutables);
   return Object.freeze(copy);
 }

@@ -35,7 +35,7 @@ import { CallChecker } from './calls/call-checker.js';
 import { CallDigest } from './execution/call-digest.js';
 import { LiveResults, type WatchedResult } from './live/live-results.js';
 import { MachineDispatcher } from './registry/machine-dispatcher.js';
-import { copyMachine, type RegisteredMachine } from './machines/registration.js';
+import { type RegisteredMachine } from './machines/registration.js';
 import { type CommandListeners, CommandRunner } from './calls/run-command.js';
 import { Receivers } from '../transaction/receivers.js';
 import { QueryRunner } from './calls/run-query.js';
@@ -204,7 +204,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
       views,
       tables,
       project: options.project ?? releasesOnly,
-      connect: (version) => bindEvents(copyMachine(version, { onBug: options.onBug })),
+      connect: (version) => bindEvents({ ...version, onBug: options.onBug }),
       checkClass: (newest) => this.#checkClass(newest),
       host: (machine) => this.#host(machine),
     });

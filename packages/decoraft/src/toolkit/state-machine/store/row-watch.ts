@@ -81,8 +81,7 @@ class LaterAccesses {
     if (kind === 'clear') this.#cleared.add(table);
     else if (this.#next.get(table, key) !== 'delete') this.#next.set(table, key, kind);
     if (kind !== 'set') return;
-    for (const { object } of images)
-      this.#receivers.set(object, (this.#receivers.get(object) ?? new Set()).add(table));
+    for (const { object } of images) this.#receivers.getOrInsertComputed(object, () => new Set()).add(table);
   }
 
   allowsChange({ key, kind, table }: Access, object: object): boolean {

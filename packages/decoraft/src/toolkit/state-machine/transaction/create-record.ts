@@ -2,7 +2,6 @@ import { rethrowFault } from '../../base/index.js';
 import { decodeState } from '../fields/decoder.js';
 import { encodeState } from '../fields/encoder.js';
 import type { Fields } from '../fields/machine-state.js';
-import { copyMachine } from '../replica/machines/registration.js';
 import { toStoredFields } from '../store/entities/read-record.js';
 import { encodeRecord } from '../store/entities/record.js';
 import type { Command } from './command.js';
@@ -16,7 +15,7 @@ export function createRecord(command: Command, stored: StoredEntity): void {
   const { args, group, operation } = command;
   const { entity, store } = stored;
   const { header, key } = entity;
-  const machine = copyMachine(store.machine, { key, timerStore: entity });
+  const machine = { ...store.machine, key, timerStore: entity };
   command.discardChanges();
   const change = command.add({ args, machine, operation });
   const fields = decodeState(machine.initial) as Fields;

@@ -1,9 +1,7 @@
 import {
   type Clock,
-  createDeferred,
   type CreateRowDatabase,
   DecoraftError,
-  type Deferred,
   DurationHistogram,
   getErrorMessage,
   hasCode,
@@ -494,7 +492,7 @@ export class DurableLog implements LogStoreWithStatistics, LogHistory {
  */
 export class CommitBatch {
   /** Shared by all changes of the batch: one promise per change would be too expensive. */
-  readonly durable: Deferred<void>;
+  readonly durable: PromiseWithResolvers<void>;
   readonly #changes: LogChange[] = [];
   #bytes = 0;
   #record: RecordBuffer | undefined;
@@ -508,7 +506,7 @@ export class CommitBatch {
   #first: Entry | undefined;
   #last: Entry | undefined;
 
-  constructor(durable = createDeferred<void>()) {
+  constructor(durable = Promise.withResolvers<void>()) {
     this.durable = durable;
   }
 
@@ -647,12 +645,12 @@ class CommitQueue {
   }
 
   /** Resolves when all pending changes are durable; `undefined` if there are none. */
-  get allDurable(): Deferred<void> | undefined {
+  get allDurable(): PromiseWithResolvers<void> | undefined {
     return this.#all().at(-1)?.durable;
   }
 
   /** Resolves when the record of the last pending snapshot is durable; `undefined` if there is none. */
-  get snapshotsDurable(): Deferred<void> | undefined {
+  get snapshotsDurable(): PromiseWithResolvers<void> | undefined {
     return this.#all().findLast(({ snapshot }) => snapshot)?.durable;
   }
 

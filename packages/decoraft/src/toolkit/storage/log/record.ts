@@ -1,6 +1,6 @@
+import { crc32 } from 'node:zlib';
 import { ByteReader, ByteWriter, MalformedBytes } from '../../base/index.js';
 import type { Entry, EntryKind, HardState, Index, NodeId, Term } from '../../raft/index.js';
-import { crc32 } from '../checksum.js';
 import { type LogBase, type LogChange, type NewLogBase, type TermRange, TermRanges } from './log-change.js';
 import { SegmentIndex, type SparseIndexEntry } from './log-index.js';
 

@@ -1,6 +1,6 @@
 import { join } from 'node:path';
+import { crc32 } from 'node:zlib';
 import { ByteReader, ByteWriter } from '../../base/index.js';
-import { crc32 } from '../checksum.js';
 import { type Disk, type DiskFile, isDiskFull, withDiskFullError, writeAll, writeZeros } from '../disk.js';
 import { completeRecord, RECORD_HEADER_BYTES } from './record.js';
 

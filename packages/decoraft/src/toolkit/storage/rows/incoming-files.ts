@@ -1,6 +1,6 @@
 import { join } from 'node:path';
+import { crc32 } from 'node:zlib';
 import { DecoraftError, NO_BYTES, type RowFile } from '../../base/index.js';
-import { crc32 } from '../checksum.js';
 import { type Disk, type DiskFile, PeriodicFlush, withDiskFullError, writeAll } from '../disk.js';
 import { ifExists } from '../errors.js';
 import { measureRowFile } from './row-files.js';

@@ -1,5 +1,6 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
+import { crc32 } from 'node:zlib';
 import {
   type Clock,
   type CreateRowDatabase,
@@ -12,7 +13,6 @@ import {
   systemClock,
 } from '../../base/index.js';
 import { withReserve } from '../../descriptors/index.js';
-import { crc32 } from '../checksum.js';
 import { type Disk, DiskSpaceMonitor } from '../disk.js';
 import { corrupted, ifExists, toStorageError } from '../errors.js';
 import { nodeDisk } from '../node-disk.js';

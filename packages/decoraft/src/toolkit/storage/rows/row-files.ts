@@ -1,7 +1,7 @@
 /** Reads and verifies the files of rows as plain bytes, without their engine. */
 import { join } from 'node:path';
+import { crc32 } from 'node:zlib';
 import type { RowFile } from '../../base/index.js';
-import { crc32 } from '../checksum.js';
 import { type Disk, type DiskFile, readAll } from '../disk.js';
 import { corrupted, ifExists } from '../errors.js';
 

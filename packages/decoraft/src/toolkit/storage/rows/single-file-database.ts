@@ -1,6 +1,6 @@
+import { crc32 } from 'node:zlib';
 import { concatBytes, type RowCheckpoint, type RowFile } from '../../base/index.js';
 import { ALL_ROWS, FrameReader, MemoryDatabase, writeFrames } from '../../rows/index.js';
-import { crc32 } from '../checksum.js';
 import { IncomingFiles } from './incoming-files.js';
 import { readRowFile } from './row-files.js';
 import type { RowDirectory } from './row-directory.js';

@@ -1,6 +1,6 @@
+import { crc32 } from 'node:zlib';
 import { DecoraftError } from '../../base/index.js';
 import { type LogStore, NO_NODE, type SnapshotMetadata } from '../../raft/index.js';
-import { crc32 } from '../checksum.js';
 
 /**
  * Begins an empty log with a snapshot, as if a leader had sent it. Atomic.

@@ -1,4 +1,5 @@
 import { join } from 'node:path';
+import { crc32 } from 'node:zlib';
 import {
   ByteReader,
   ByteWriter,
@@ -15,7 +16,6 @@ import type {
   SnapshotMetadata,
   Term,
 } from '../../raft/index.js';
-import { crc32 } from '../checksum.js';
 import {
   type Disk,
   type DiskFile,

@@ -1,5 +1,4 @@
 import {
-  createDeferred,
   DecoraftError,
   type ErrorCode,
   type Random,
@@ -86,7 +85,7 @@ export class LossyGroup {
     { signal, timeoutMs = Infinity }: CallOptions = {},
   ): Promise<Uint8Array> => {
     if (!signal) return this.#exchange(payload, timeoutMs);
-    const gone = createDeferred<never>();
+    const gone = Promise.withResolvers<never>();
     const abort = (): void => gone.reject(new DecoraftError('Cancelled', 'x', { mayHaveHappened: true }));
     signal.addEventListener('abort', abort);
     try {

@@ -1,6 +1,5 @@
 import {
   compareText,
-  isWellFormed,
   MAX_ARGUMENT_DEPTH,
   MAX_BIGINT_BYTES,
   MAX_VALUE_ITEMS,
@@ -310,7 +309,7 @@ class ReferenceWriter {
   }
 
   #text(value: string): void {
-    this.#fit(isWellFormed(value));
+    this.#fit(value.isWellFormed());
     this.#binary(new TextEncoder().encode(value));
   }
 

@@ -1,6 +1,6 @@
 /**
  * Whether two values are alike in type, content and order. Written out, because vitest reads a key
- * `constructor` as a class and Node 20 holds that two invalid dates differ.
+ * `constructor` as a class, and ignores the order of keys.
  *
  * @param order `'in any order'` for the keys of objects.
  */

@@ -58,8 +58,7 @@ export async function read(log: LogStore): Promise<Snapshot | undefined> {
   if (!stored) return undefined;
   const { configuration, index, term } = stored;
   try {
-    const pieces: Uint8Array[] = [];
-    for await (const piece of stored.chunks()) pieces.push(piece);
+    const pieces = await Array.fromAsync(stored.chunks());
     return { index, term, configuration, data: new Uint8Array(Buffer.concat(pieces)) };
   } finally {
     await stored.close();

@@ -116,9 +116,7 @@ export class Application {
       }
     };
     for (const key of Object.keys(descriptions)) {
-      const releases = this.#releasesByKey.get(key) ?? [];
-      releases.push({ id, number, load: () => loadAll().get(key)! });
-      this.#releasesByKey.set(key, releases);
+      this.#releasesByKey.getOrInsert(key, []).push({ id, number, load: () => loadAll().get(key)! });
     }
   }
 

@@ -66,13 +66,7 @@ export function getApplication({
 export function groupByApplication<Item extends { readonly application: string }>(
   items: readonly Item[],
 ): ReadonlyMap<string, readonly [Item, ...Item[]]> {
-  const groups = new Map<string, [Item, ...Item[]]>();
-  for (const item of items) {
-    const group = groups.get(item.application);
-    if (group) group.push(item);
-    else groups.set(item.application, [item]);
-  }
-  return groups;
+  return Map.groupBy(items, ({ application }) => application) as Map<string, [Item, ...Item[]]>;
 }
 
 export function toDefinition({ id, name, table, version }: RegisteredMachine): MachineDefinition {

@@ -83,40 +83,6 @@ export interface RegisteredMachine extends Pick<NamedMachine, 'onBug' | 'footpri
 }
 
 /**
- * Equals `{ ...machine, ...changes }`, but with one hidden class. On Node.js 20, the spread of these properties
- * costs a tenth of waking an entity, and makes the code that reads the result miss its inline caches.
- */
-export function copyMachine<Changes extends object>(
-  machine: RegisteredMachine,
-  changes: Changes,
-): RegisteredMachine & Changes {
-  const copy: Required<RegisteredMachine> = {
-    id: machine.id,
-    name: machine.name,
-    instance: machine.instance,
-    hasKeys: machine.hasKeys,
-    key: machine.key,
-    timerStore: machine.timerStore,
-    version: machine.version,
-    table: machine.table,
-    operations: machine.operations,
-    types: machine.types,
-    pending: machine.pending,
-    tables: machine.tables,
-    initial: machine.initial,
-    addsData: machine.addsData,
-    creators: machine.creators,
-    droppable: machine.droppable,
-    isTransactional: machine.isTransactional,
-    roles: machine.roles,
-    inputs: machine.inputs,
-    onBug: machine.onBug,
-    footprint: machine.footprint,
-  };
-  return Object.assign(copy, changes);
-}
-
-/**
  * Validates a machine at startup. Finds the mistakes that types and generator can miss, and names class and
  * member.
  *

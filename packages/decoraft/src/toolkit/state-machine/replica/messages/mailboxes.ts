@@ -378,9 +378,7 @@ export class Mailboxes {
 
   #indexTimer(owner: Address, id: TimerId, place: LetterPlace): void {
     const address = formatAddress(owner);
-    const timers = this.#timersByOwner.get(address) ?? new Map<TimerId, LetterPlace>();
-    timers.set(id, place);
-    this.#timersByOwner.set(address, timers);
+    this.#timersByOwner.getOrInsertComputed(address, () => new Map()).set(id, place);
   }
 
   #forgetTimer(owner: Address, id: TimerId): void {

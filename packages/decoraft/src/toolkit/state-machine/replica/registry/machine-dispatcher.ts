@@ -71,8 +71,8 @@ export class MachineDispatcher {
       observer: kind === 'sub' ? undefined : this.findObserver(kind, machine, operation.name),
       liveObserver: kind === 'qry' ? this.findObserver('live', machine, operation.name) : undefined,
     });
-    const operations = this.#bound.get(id) ?? new Map<number, BoundOperation>();
-    this.#bound.set(id, operations.set(operation.id, bound));
+    const operations = this.#bound.getOrInsertComputed(id, () => new Map());
+    operations.set(operation.id, bound);
     return bound;
   }
 }

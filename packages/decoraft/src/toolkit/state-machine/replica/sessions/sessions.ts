@@ -149,7 +149,7 @@ export class Sessions {
   #addToPrincipal(session: Session): void {
     if (!session.principal) return;
     const { id } = session.principal;
-    this.#byPrincipal.set(id, (this.#byPrincipal.get(id) ?? new Set<Session>()).add(session));
+    this.#byPrincipal.getOrInsertComputed(id, () => new Set()).add(session);
   }
 
   #removeFromPrincipal(session: Session): void {

@@ -4,7 +4,7 @@ import { type CompactBytes, compactBytes, expandBytes, RowSource } from '../../.
 import { setKey, type StateMachine } from '../../api/machine.js';
 import { type CommandCause, getAllowance, weighCall } from '../../replica/common/delivery.js';
 import { listDeletedFields, migrateState, type StoredFields } from '../../replica/machines/migration.js';
-import { copyMachine, type RegisteredMachine } from '../../replica/machines/registration.js';
+import { type RegisteredMachine } from '../../replica/machines/registration.js';
 import type { MigrationStep } from '../../replica/machines/row-migration.js';
 import type { VersionedMachine } from '../../replica/machines/versioned-machine.js';
 import type { Shortage } from '../../replica/common/shortage.js';
@@ -178,7 +178,7 @@ export class Entity extends RowSource implements TimerStore {
     const instance = runPure(findRealm(type), () => runUserCode(() => new type()));
     // A record must not depend on whether it is encoded before or after a switch.
     const pending = active.pending.copy();
-    const machine = copyMachine(active, { instance, key, pending, timerStore: this, footprint });
+    const machine = { ...active, instance, key, pending, timerStore: this, footprint };
     this.footprint.grow(Infinity);
     setKey(instance, key);
     hideTables(instance, active.tables);

@@ -1,7 +1,7 @@
 import { compareText } from '../../../base/index.js';
 import { type Fields, getFields, isState } from '../../fields/machine-state.js';
 import { migrateState } from '../../replica/machines/migration.js';
-import { copyMachine, type RegisteredMachine } from '../../replica/machines/registration.js';
+import { type RegisteredMachine } from '../../replica/machines/registration.js';
 import type { EntityStore, ScannedRecord } from './entity-store.js';
 
 /** The data of an instance, as its queries would see it. */
@@ -25,7 +25,7 @@ export function readEntityData(
     const migrated = store.copy(key, bytes);
     return { machine: migrated, fields: getFields(migrated) };
   }
-  const machine = copyMachine(store.machine, { key });
+  const machine = { ...store.machine, key };
   const values = migrateState({ state, deletedFields: header.deletedFields }, [], machine);
   return { machine, fields: toStoredFields(machine, values) };
 }
