@@ -33,6 +33,6 @@ export async function compileSamples(cwd: string, files: ReadonlyMap<string, str
   writeFileSync(join(cwd, 'package.json'), JSON.stringify({ type: 'module' }));
   for (const [name, code] of files) writeFileSync(join(cwd, name), code);
   await execute(process.execPath, [join(MODULES, '@decoraft/cli/dist/main.js'), 'generate'], { cwd });
-  const args = ['*.ts', 'generated/*.ts', '--target=node20', '--outdir=dist'];
+  const args = ['*.ts', 'generated/*.ts', '--target=node26', '--outdir=dist'];
   await execute(join(MODULES, '.bin/esbuild'), args, { cwd });
 }

@@ -1,5 +1,5 @@
 /** Installs the last commit from its git URL. `packed.process.test.ts` installs the working tree from a tarball. */
-import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
@@ -57,16 +57,3 @@ it(
     expect(registry.listRequests('decoraft')).toEqual([]);
   },
 );
-
-it('the installation refuses a project that still has a part of Decoraft as a package of its own', async () => {
-  const modules = mkdtempSync(join(tmpdir(), 'decoraft-parts-'));
-  onTestFinished(() => rmSync(modules, { recursive: true }));
-  for (const path of ['package.json', 'scripts/postinstall.mjs'])
-    cpSync(new URL(path, REPOSITORY), join(modules, 'decoraft', path));
-  mkdirSync(join(modules, '@decoraft/react'), { recursive: true });
-  const manifest = { version: '1.0.0-rc.5', dependencies: { decoraft: '1.0.0-rc.5' } };
-  writeFileSync(join(modules, '@decoraft/react/package.json'), JSON.stringify(manifest));
-  await expect(runAsUser('npm run postinstall', join(modules, 'decoraft'))).rejects.toThrow(
-    /@decoraft\/react is a separate package of version 1.0.0-rc.5.* Remove all/,
-  );
-});

@@ -51,7 +51,7 @@ let compiled: Promise<unknown> | undefined;
  * start.
  */
 async function compile(file: string): Promise<string> {
-  compiled ??= run('node_modules/.bin/esbuild', '*.ts', 'generated/*.ts', '--target=node20', '--outdir=dist');
+  compiled ??= run('node_modules/.bin/esbuild', '*.ts', 'generated/*.ts', '--target=node26', '--outdir=dist');
   await compiled;
   return join('dist', file.replace(/\.ts$/, '.js'));
 }

@@ -134,7 +134,6 @@ function compilerOptions(): ts.CompilerOptions {
     ...read,
     composite: false,
     declaration: false,
-    declarationMap: false,
     sourceMap: false,
     module: ts.ModuleKind.ESNext,
   };

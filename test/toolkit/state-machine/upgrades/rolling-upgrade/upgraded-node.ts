@@ -37,7 +37,7 @@ export async function bundleProgram(program: string): Promise<void> {
     build: {
       ssr,
       outDir,
-      target: 'node20',
+      target: 'node26',
       rolldownOptions: { output: { entryFileNames: 'node.mjs', keepNames: true } },
     },
   });

@@ -80,8 +80,7 @@ async function load(): Promise<OpenEngine> {
     engine.config({ occValidation: 'serial', writeBufferManagerSize: WRITE_BUFFER_BYTES });
     return (path, options) => engine.open(toEnginePath(path), { ...getOptions(), ...options });
   } catch (cause) {
-    // The binary is missing if `scripts/postinstall.mjs` has not run on this platform. Saved as a dependency, it
-    // would break the other platforms.
+    // The binary is an optional dependency for one platform. Saved as a dependency, it would break the others.
     const command = `npm install --no-save ${PACKAGE}-${getPlatform()}@${VERSION}`;
     const message = `entities and tables need RocksDB, which did not load: ${getErrorMessage(cause)}; run \`${command}\``;
     throw new DecoraftError('Unimplemented', message, { cause });
