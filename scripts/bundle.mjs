@@ -25,7 +25,7 @@ const STAMP = join(DIST, 'unexported/inputs.sha256');
  * would take a second for `server`.
  */
 const CHUNKS = {
-  base: /^toolkit\/(?:base|protocol)\/index/,
+  base: /^(?:entries\/node-version|toolkit\/(?:base|protocol)\/index)/,
   socket: /^toolkit\/rpc\/websocket\.node/,
   client: /^entries\/(?:generated-)?client/,
   // Machines and certificates both need it, and a client with a secret should not load the machines.
@@ -68,7 +68,7 @@ const LIBRARIES = [
 /** Includes built-in modules, but not a path with a drive letter. */
 const OTHER_PACKAGES = new RegExp(`^(?!${LIBRARIES.join('|')})[@a-z](?!:)`);
 
-/** The launcher finds files relative to its own path, and imports no other module. */
+/** The launcher finds files relative to its own path, and is in no chunk. */
 const LAUNCHER = 'entries/bin.js';
 /** Only text, and large: see `console-page/build.mjs`. */
 const CONSOLE_PAGE = join(DIST, 'features/console/bundle.js');
@@ -90,8 +90,9 @@ function listModules() {
     .filter((path) => path.endsWith('.ts') && !path.endsWith('.d.ts'))
     .map((path) => path.replaceAll(sep, '/').replace(/ts$/, 'js'))
     .filter((path) => path !== LAUNCHER);
-  // The first input decides the order in which the modules of an import cycle run.
-  return [...new Set(['entries/server.js', ...paths.toSorted((one, other) => (one < other ? -1 : 1))])];
+  // The inputs run in this order. The server decides the order of the modules of an import cycle.
+  const first = ['entries/node-version.js', 'entries/server.js'];
+  return [...new Set([...first, ...paths.toSorted((one, other) => (one < other ? -1 : 1))])];
 }
 
 function readLicense(name) {

@@ -13,10 +13,10 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 75
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v6
         with:
           fetch-depth: 0
-      - uses: actions/setup-node@v5
+      - uses: actions/setup-node@v6
         with:
           node-version: 26
           cache: npm
@@ -34,10 +34,10 @@ jobs:
       matrix:
         system: [ubuntu, windows, macos]
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v6
         with:
           fetch-depth: 0
-      - uses: actions/setup-node@v5
+      - uses: actions/setup-node@v6
         with:
           node-version: 26
           cache: npm
@@ -45,7 +45,7 @@ jobs:
       - run: npx vitest run --project=fast --project=faults storage/contract storage/rocks-database storage/windows rows/row-store
       - run: node --import tsx test/rigs/stacks/windows/projects.mjs "${{ runner.temp }}/starters"
       - run: node test/rigs/stacks/windows/journey.mjs "${{ runner.temp }}/starters"
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: ${{ matrix.system }}
           path: ${{ runner.temp }}/starters/files
@@ -56,17 +56,17 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 5
     steps:
-      - uses: actions/download-artifact@v5
+      - uses: actions/download-artifact@v8
       - run: diff -r ubuntu windows && diff -r ubuntu macos
 
   release-test:
     runs-on: ubuntu-latest
     timeout-minutes: 20
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v6
         with:
           fetch-depth: 0
-      - uses: actions/setup-node@v5
+      - uses: actions/setup-node@v6
         with:
           node-version: 26
           cache: npm

@@ -18,10 +18,10 @@ jobs:
       matrix:
         part: [tagged, mutations, seeds, soaks, drills, stacks, parity, site, release]
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v6
         with:
           fetch-depth: 0
-      - uses: actions/setup-node@v5
+      - uses: actions/setup-node@v6
         with:
           node-version: 26
           cache: npm

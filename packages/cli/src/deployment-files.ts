@@ -1,4 +1,5 @@
 import { readFileSync } from 'node:fs';
+import type { PackageManager } from './installation.js';
 import { describeHosts, type SystemdHosts } from './systemd-hosts.js';
 
 /** Flags of `decoraft init`. */
@@ -10,9 +11,9 @@ const MAX_SERVICE_CHARACTERS = 40;
 
 /**
  * Some lines of a template begin with conditions. `#web` needs a project with a web server. `#first` is for the unit of
- * a host's first node, `#further` for that of its other nodes, and `#several` needs such nodes.
+ * a host's first node, `#further` for that of its other nodes, and `#several` needs such nodes. `#npm` and `#pnpm` name the package manager.
  */
-const CONDITIONAL_LINE = /^((?:#(?:web|first|further|several)\b ?)+)(.*\r?\n)/gm;
+const CONDITIONAL_LINE = /^((?:#(?:web|first|further|several|npm|pnpm)\b ?)+)(.*\r?\n)/gm;
 
 /**
  * Returns the files that deploy a package, by path.
@@ -23,14 +24,17 @@ export function readDeploymentFiles(
   platforms: readonly Platform[],
   packageName: string,
   servesPage: boolean,
+  manager: PackageManager,
   hosts: SystemdHosts = {},
 ): ReadonlyMap<string, string> {
   const service = toServiceName(packageName);
-  const values: Readonly<Record<string, string>> = { service, ...describeHosts(service, hosts) };
+  // npx refuses to run in a project that `pnpm init` has created.
+  const npx = manager === 'pnpm' ? 'pnpm exec' : 'npx';
+  const values: Readonly<Record<string, string>> = { service, npx, ...describeHosts(service, hosts) };
   const hasSeveral = values['instances'] !== '';
   const files = new Map<string, string>();
   const add = (path: string, template: string, unit?: 'first' | 'further'): void => {
-    const met = [servesPage && 'web', hasSeveral && 'several', unit];
+    const met = [servesPage && 'web', hasSeveral && 'several', unit, manager];
     const text = read(template).replaceAll(CONDITIONAL_LINE, (_, conditions: string, line: string) =>
       conditions.match(/\w+/g)!.every((condition) => met.includes(condition)) ? line : '',
     );

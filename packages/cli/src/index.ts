@@ -6,6 +6,7 @@
  *   `output.ts` formats numbers and tables.
  * - One file per command: `init.ts` (copies `templates/`), `generate.ts`, `check.ts`,
  *   `explain.ts`, `simulate.ts`, `inspect.ts`, `backup.ts` and `force-new-cluster.ts`.
+ * - `installation.ts` has what depends on the project's package manager.
  * - `cluster/` has the commands for a running cluster, and `history/` those that read a backup or a log.
  * - `release/` keeps code as releases, and finds earlier code in git.
  * - `report.ts` prints problems and stale files, `simulation-report.ts` the progress and totals of

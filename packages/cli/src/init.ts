@@ -7,14 +7,25 @@ import { fileURLToPath } from 'node:url';
 import { type Platform, PLATFORMS, readDeploymentFiles } from './deployment-files.js';
 import { write } from './generate.js';
 import { type CliCommand, EXIT, type ExitCode, type Terminal, UsageError } from './command.js';
+import { findInstallation, type PackageManager, PNPM_SETTINGS } from './installation.js';
 import { resolveArgument } from './paths.js';
-import { findImageProblem, isUnused, mergeManifests, readProjectManifest } from './project-manifest.js';
+import {
+  findImageProblem,
+  isFromGit,
+  isUnused,
+  mergeManifests,
+  readProjectManifest,
+} from './project-manifest.js';
 import { parseHosts, parseNodesPerHost, type SystemdHosts } from './systemd-hosts.js';
 
 interface InitOptions extends Partial<Record<Platform, true>>, SystemdHosts {
   readonly name?: string;
   readonly react?: true;
 }
+
+const ALLOW_GIT = `# Decoraft comes from a git URL, which npm 12 refuses by default. This allows only the URLs in package.json.
+allow-git=root
+`;
 
 /** `decoraft init`: creates a project with a cluster that runs. */
 export const initCommand: CliCommand<InitOptions> = {
@@ -70,14 +81,19 @@ async function run(
       '--hosts and --nodes-per-host need --systemd; in kubernetes.yaml, set replicas instead',
     );
   const servesPage = isReact || existsSync(join(directory, 'src/server/web.ts'));
-  const deployment = readDeploymentFiles(platforms, name, servesPage, options);
+  const manifest = readProjectManifest(directory);
+  const { manager, root } = manifest
+    ? findInstallation(directory)
+    : ({ manager: 'npm', root: directory } as const);
+  const deployment = readDeploymentFiles(platforms, name, servesPage, manager, options);
   if (
     hasHosts &&
-    reportOutdated(readDeploymentFiles(['systemd'], name, servesPage, options), directory, terminal)
+    reportOutdated(readDeploymentFiles(['systemd'], name, servesPage, manager, options), directory, terminal)
   )
     return EXIT.failed;
-  const manifest = readProjectManifest(directory);
-  const imageProblem = deployment.has('Dockerfile') ? findImageProblem(manifest, directory) : undefined;
+  const imageProblem = deployment.has('Dockerfile')
+    ? findImageProblem(manifest, directory, manager)
+    : undefined;
   if (imageProblem !== undefined) {
     terminal.printError(imageProblem);
     return EXIT.failed;
@@ -90,9 +106,13 @@ async function run(
     return EXIT.done;
   }
   const files = readTemplates(name, isReact);
-  if (isInstalled) files.set('package.json', mergeManifests(manifest, files.get('package.json')!));
-  // The user's own settings of npm, such as a registry, must stay.
-  if (existsSync(join(directory, '.npmrc'))) files.delete('.npmrc');
+  if (isInstalled) files.set('package.json', mergeManifests(manifest, files.get('package.json')!, manager));
+  if (isFromGit(manifest)) files.set('.npmrc', files.get('.npmrc')! + ALLOW_GIT);
+  // Within a workspace, this file would start another one.
+  if (manager === 'pnpm' && root === directory) files.set('pnpm-workspace.yaml', PNPM_SETTINGS);
+  // The user's own settings, such as a registry, must stay.
+  for (const path of ['.npmrc', 'pnpm-workspace.yaml'])
+    if (existsSync(join(directory, path))) files.delete(path);
   const existing = [...files.keys()].filter(
     (path) => existsSync(join(directory, path)) && !(isInstalled && path === 'package.json'),
   );
@@ -113,9 +133,9 @@ async function run(
     const result = generate({ cwd: directory, lockPath: findLockPath(directory) });
     if (write(result, terminal) !== EXIT.done) return EXIT.failed;
   }
-  for (const line of nextSteps(directory, { isInstalled, isReact }, terminal)) terminal.print(line);
+  for (const line of nextSteps(directory, { isInstalled, isReact, manager }, terminal)) terminal.print(line);
   if (deployment.size > 0)
-    terminal.print('  npm run release     keeps the code; run it before each deployment');
+    terminal.print(`  ${manager} run release     keeps the code; run it before each deployment`);
   return EXIT.done;
 }
 
@@ -145,7 +165,11 @@ function writeMissing(files: ReadonlyMap<string, string>, directory: string, ter
 
 function nextSteps(
   directory: string,
-  { isInstalled, isReact }: { readonly isInstalled: boolean; readonly isReact: boolean },
+  {
+    isInstalled,
+    isReact,
+    manager,
+  }: { readonly isInstalled: boolean; readonly isReact: boolean; readonly manager: PackageManager },
   terminal: Terminal,
 ): readonly string[] {
   const path = toRelative(terminal, directory);
@@ -156,18 +180,18 @@ function nextSteps(
     ...enter,
     // The name alone would download a stranger's package from the registry.
     isInstalled
-      ? '  npm install         installs TypeScript and the other tools'
+      ? `  ${manager} install         installs TypeScript and the other tools`
       : '  npm install SOURCE  installs all; SOURCE is the tarball or the git URL of Decoraft',
     ...(isReact
       ? [
-          '  npm test            tests the machines and their access rules',
-          '  npm start           serves the page and the login, and runs a node',
+          `  ${manager} test            tests the machines and their access rules`,
+          `  ${manager} start           serves the page and the login, and runs a node`,
         ]
       : [
-          '  npm test            tests the machine with simulated faults',
-          '  npm start           starts a cluster of three nodes on this computer',
-          '  npm run dev         starts one node, which runs your new code when you save a file',
-          '  npm run client      calls the cluster; run it in another terminal',
+          `  ${manager} test            tests the machine with simulated faults`,
+          `  ${manager} start           starts a cluster of three nodes on this computer`,
+          `  ${manager} run dev         starts one node, which runs your new code when you save a file`,
+          `  ${manager} run client      calls the cluster; run it in another terminal`,
         ]),
   ];
 }

@@ -3,6 +3,7 @@ import { getErrorMessage } from 'decoraft/internal/base';
 import { existsSync, readFileSync } from 'node:fs';
 import { isAbsolute, join, normalize } from 'pathe';
 import { readManifest, UsageError } from './command.js';
+import { type PackageManager, PNPM_LINKS } from './installation.js';
 
 type Section = Readonly<Record<string, string>>;
 
@@ -38,10 +39,11 @@ export function isUnused(manifest: ProjectManifest, directory: string): boolean 
 }
 
 /** Returns the text of a template's manifest, with the dependencies and the further fields of the user's. */
-export function mergeManifests(own: ProjectManifest, templateText: string): string {
+export function mergeManifests(own: ProjectManifest, templateText: string, manager: PackageManager): string {
   const template = JSON.parse(templateText) as ProjectManifest;
+  const links = manager === 'pnpm' ? PNPM_LINKS : {};
   // A node needs Decoraft in production, also if it was installed with `--save-dev`.
-  const dependencies = { ...template.dependencies, ...own.dependencies, decoraft: findSource(own) };
+  const dependencies = { ...template.dependencies, ...own.dependencies, decoraft: findSource(own), ...links };
   const devDependencies = Object.entries({ ...template.devDependencies, ...own.devDependencies }).filter(
     ([name]) => !Object.hasOwn(dependencies, name),
   );
@@ -49,19 +51,27 @@ export function mergeManifests(own: ProjectManifest, templateText: string): stri
   return `${JSON.stringify(merged, undefined, 2)}\n`;
 }
 
-/** Returns why `npm ci` would fail in the Dockerfile, which has neither git nor any file outside of the project. */
+/** Whether the project installs Decoraft from a git URL. */
+export function isFromGit(manifest: ProjectManifest | undefined): boolean {
+  return GIT_URL.test(findSource(manifest ?? {}) ?? '');
+}
+
+/** Returns why the installation would fail in the Dockerfile, which has neither git nor any file outside of the project. */
 export function findImageProblem(
   manifest: ProjectManifest | undefined,
   directory: string,
+  manager: PackageManager,
 ): string | undefined {
+  if (manager === 'yarn')
+    return `${directory} uses Yarn, but the Dockerfile installs with npm or pnpm.\nNothing was written. Install the project with one of those, and repeat this command.`;
   const source = findSource(manifest ?? {}) ?? '';
   const path = source.startsWith('file:') ? normalize(source.slice('file:'.length)) : '';
-  if (!GIT_URL.test(source) && !isAbsolute(path) && !path.startsWith('../')) return undefined;
+  if (!isFromGit(manifest) && !isAbsolute(path) && !path.startsWith('../')) return undefined;
   return [
     `${join(directory, 'package.json')} installs Decoraft from ${source}, which a Docker build cannot reach.`,
     'Nothing was written. Put a tarball into the project, commit it, and repeat this command:',
     `  npm pack "${source}"`,
-    `  npm install ./decoraft-${readManifest().version}.tgz`,
+    `  ${manager} install ./decoraft-${readManifest().version}.tgz`,
   ].join('\n');
 }
 

@@ -2,6 +2,7 @@ import { type AddHelpTextContext, Command, CommanderError } from 'commander';
 import { escapeControls, getErrorMessage, hasCode } from 'decoraft/internal/base';
 import { type CliCommand, EXIT, type ExitCode, readManifest, type Terminal, UsageError } from './command.js';
 import { COMMANDS, COMMANDS_BY_HEADING } from './command-list.js';
+import { findInstallationProblem } from './installation.js';
 import { createSafeTerminal } from './output.js';
 
 /**
@@ -30,6 +31,8 @@ export async function run(line: readonly string[], output: Terminal): Promise<Ex
 
   for (const parent of [program, ...program.commands]) parent.hook('preSubcommand', enter);
   try {
+    const problem = findInstallationProblem(terminal.cwd);
+    if (problem !== undefined) throw new Error(problem);
     await program.parseAsync(line, { from: 'user' });
     return exitCode;
   } catch (thrown) {

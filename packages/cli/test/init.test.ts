@@ -86,6 +86,50 @@ describe('decoraft init', () => {
     },
   );
 
+  test('links the parts for pnpm, and installs with pnpm in the image', async () => {
+    const manifest = JSON.stringify({ dependencies: { decoraft: 'file:decoraft.tgz' } });
+    const workspace = new Workspace({ 'package.json': manifest, 'pnpm-lock.yaml': '' });
+    const { output } = await workspace.run('init', '--docker');
+    expect(output).toMatch(/Next:\n {2}pnpm install {2}/);
+    expect(JSON.parse(workspace.read('package.json')).dependencies).toMatchObject({
+      '@decoraft/react': 'link:node_modules/decoraft/packages/react',
+    });
+    expect(parse(workspace.read('pnpm-workspace.yaml'))).toHaveProperty('allowBuilds.esbuild', false);
+    expect(workspace.read('Dockerfile').match(/^RUN np[mx] .*/gm)).toEqual([
+      'RUN npm install --global pnpm@12',
+    ]);
+    expect(workspace.read('compose.yaml').match(/entrypoint: .*/g)).toEqual([
+      'entrypoint: [pnpm, exec, decoraft]',
+    ]);
+  });
+
+  test('starts no pnpm workspace inside another', async () => {
+    const manifest = JSON.stringify({ dependencies: { decoraft: 'file:decoraft.tgz' } });
+    const workspace = new Workspace({ 'app/package.json': manifest, 'pnpm-lock.yaml': '' });
+    await workspace.run('init', 'app');
+    expect(workspace.read('app/package.json')).toContain('"@decoraft/collections": "link:');
+    expect(workspace.has('app/pnpm-workspace.yaml')).toBe(false);
+  });
+
+  test.each([
+    ['git+file:///clone', true],
+    ['file:decoraft.tgz', false],
+  ])('lets npm use git only if Decoraft comes from there: %s', async (decoraft, isAllowed) => {
+    const workspace = new Workspace({ 'package.json': JSON.stringify({ dependencies: { decoraft } }) });
+    await workspace.run('init');
+    expect(/^allow-git=root$/m.test(workspace.read('.npmrc'))).toBe(isAllowed);
+  });
+
+  test('refuses an image for a project of Yarn', async () => {
+    const workspace = new Workspace({ 'package.json': '{}', 'yarn.lock': '' });
+    const { code, errors } = await workspace.run('init', '--docker');
+    expect([code, errors, workspace.has('Dockerfile')]).toEqual([
+      1,
+      expect.stringContaining('uses Yarn'),
+      false,
+    ]);
+  });
+
   test('keeps a manifest that has scripts of its own', async () => {
     const manifest =
       '{ "scripts": { "start": "mine" }, "dependencies": { "decoraft": "file:decoraft.tgz" } }';

@@ -15,7 +15,7 @@ interface Rule {
 }
 
 const documents = parseAllDocuments(
-  readDeploymentFiles(['kubernetes'], 'shop', true).get('kubernetes.yaml')!,
+  readDeploymentFiles(['kubernetes'], 'shop', true, 'npm').get('kubernetes.yaml')!,
 );
 const find = (kind: string): unknown => documents.find((document) => document.get('kind') === kind)?.toJS();
 const { spec } = find('ValidatingAdmissionPolicy') as {

@@ -89,7 +89,8 @@ services:
   decoraft:
     profiles: [tools]
     build: { context: ., target: build }
-    entrypoint: [npx, decoraft]
+#npm     entrypoint: [npx, decoraft]
+#pnpm     entrypoint: [pnpm, exec, decoraft]
     environment:
       <<: *environment
       DECORAFT_ADDRESSES: node-1:2100,node-2:2100,node-3:2100

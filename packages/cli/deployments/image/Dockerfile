@@ -1,19 +1,22 @@
 # All nodes must run the same Node.js, which could otherwise change with each build: see "Upgrade Node.js" in the docs.
 ARG NODE_VERSION=26.15.1
 
-# The whole project. Operators run `npx decoraft` in this stage, because some commands need the sources.
+# The whole project. Operators run `{{npx}} decoraft` in this stage, because some commands need the sources.
 FROM node:${NODE_VERSION}-slim AS build
+#pnpm RUN npm install --global pnpm@12
 WORKDIR /app
-# Before `npm ci`, because package.json names the tarball of Decoraft.
+# Before the installation, because package.json names the tarball of Decoraft.
 COPY . .
-RUN npm ci
-# Fails for stale generated files too. Run `npx decoraft release` before the build, and commit its files.
-RUN npx decoraft release --check
-RUN npx tsc --noEmit false --rootDir src --outDir dist
-#web RUN npx vite build
+#npm RUN npm ci
+#pnpm RUN pnpm install --frozen-lockfile
+# Fails for stale generated files too. Run `{{npx}} decoraft release` before the build, and commit its files.
+RUN {{npx}} decoraft release --check
+RUN {{npx}} tsc --noEmit false --rootDir src --outDir dist
+#web RUN {{npx}} vite build
 
 FROM build AS pruned
-RUN npm prune --omit=dev
+#npm RUN npm prune --omit=dev
+#pnpm RUN pnpm prune --prod
 
 FROM node:${NODE_VERSION}-slim
 WORKDIR /app
