@@ -1,9 +1,10 @@
-/** Installs the last commit from its git URL. `packed.process.test.ts` installs the working tree from a tarball. */
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+/** Installs Decoraft with the latest package managers. `packed.process.test.ts` uses the npm of Node.js. */
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { delimiter, join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { RegistryLog, runAsUser } from '../support/install.js';
+import { DOCUMENTED_TARBALL, pack, RegistryLog, runAsUser, USER_ENV } from '../support/install.js';
+import { PAGES } from '../support/documentation.js';
 import { freePeers } from '../support/node-process.js';
 
 const REPOSITORY = new URL('../..', import.meta.url);
@@ -35,25 +36,65 @@ const books = await createAppClient(cluster).shelves.get('poetry').add(3);
 console.log(\`\${books} books, \${await new CounterClient(cluster, 'loans').increment()} loan\`);
 process.exit();`;
 
+/** Returns an empty folder, and the variables that put a package manager from the registry first in the path. */
+async function prepare(manager: string): Promise<{ folder: string; env: NodeJS.ProcessEnv }> {
+  const parent = mkdtempSync(join(tmpdir(), 'decoraft-install-'));
+  onTestFinished(() => rmSync(parent, { recursive: true, force: true }));
+  const tools = join(parent, 'tools');
+  const folder = join(parent, 'projects');
+  for (const path of [tools, folder]) mkdirSync(path);
+  await runAsUser(`npm install --prefix . ${manager}`, tools);
+  const path = [join(tools, 'node_modules/.bin'), USER_ENV['PATH']].join(delimiter);
+  // With `CI`, pnpm and Yarn refuse to change their lock files.
+  return { folder, env: { PATH: path, CI: undefined, GITHUB_ACTIONS: undefined } };
+}
+
+/** Returns the block of commands in the page on installation that contains `text`. */
+function findCommands(text: string): string {
+  const blocks = PAGES.get('docs/start/install.md')!.match(/(?<=```sh\n)[^`]+(?=\n```)/g)!;
+  return blocks.find((block) => block.includes(text))!.replaceAll('\n', ' && ');
+}
+
+/** Saves the machine and the program in `folder`, and returns the output of the program. */
+async function runProgram(folder: string, exec: string, env: NodeJS.ProcessEnv): Promise<string> {
+  writeFileSync(join(folder, 'shelf.machine.ts'), MACHINE);
+  writeFileSync(join(folder, 'main.ts'), PROGRAM);
+  await runAsUser(`${exec} decoraft generate`, folder, env);
+  const { a } = await freePeers(['a']);
+  const tsx = new URL('node_modules/tsx/dist/loader.mjs', REPOSITORY).href;
+  return runAsUser(`node --import "${tsx}" main.ts ${a}`, folder, env);
+}
+
 it(
-  'one install from the git URL gives the library, the collections, the generator and RocksDB',
+  'one install of the last commit with npm 12 gives the library, the collections, the generator and RocksDB',
   { tags: 'long', timeout: 600_000 },
   async () => {
-    const project = mkdtempSync(join(tmpdir(), 'decoraft-git-'));
-    onTestFinished(() => rmSync(project, { recursive: true, force: true }));
-    const files = { 'package.json': '{ "type": "module" }', 'shelf.machine.ts': MACHINE, 'main.ts': PROGRAM };
-    for (const [name, text] of Object.entries(files)) writeFileSync(join(project, name), text);
-    const registry = new RegistryLog(join(project, '.logs'));
-    const run = (line: string): Promise<string> => runAsUser(line, project, registry.env);
+    const { folder, env: tools } = await prepare('npm@12');
+    const registry = new RegistryLog(join(folder, '.logs'));
+    const env = { ...tools, ...registry.env };
+    writeFileSync(join(folder, 'package.json'), '{ "type": "module" }');
 
-    await run(`npm install "git+${REPOSITORY.href.replace(/\/$/, '')}"`);
-    const { dependencies } = JSON.parse(readFileSync(join(project, 'package.json'), 'utf8'));
+    const url = `git+${REPOSITORY.href.replace(/\/$/, '')}`;
+    await runAsUser(findCommands('git+file').replace(/git\+file[^"]+/, url), folder, env);
+    const { dependencies } = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8'));
     expect(Object.keys(dependencies)).toEqual(['decoraft']);
-    await run('npm ci --dry-run && npx decoraft generate');
-    const { a } = await freePeers(['a']);
-    const tsx = new URL('node_modules/tsx/dist/loader.mjs', REPOSITORY).href;
-    expect(await run(`node --import "${tsx}" main.ts ${a}`)).toBe('3 books, 1 loan\n');
+    await runAsUser('npm ci --allow-git=root --dry-run', folder, env);
+    expect(await runProgram(folder, 'npx', env)).toBe('3 books, 1 loan\n');
     expect(registry.listRequests('ts-morph')).not.toEqual([]);
     expect(registry.listRequests('decoraft')).toEqual([]);
+  },
+);
+
+it.each([
+  { manager: 'pnpm@12', command: 'pnpm init', exec: 'pnpm exec' },
+  { manager: '@yarnpkg/cli-dist@4', command: 'yarn add', exec: 'yarn' },
+])(
+  'the documented commands for $manager give the same',
+  { tags: 'long', timeout: 600_000 },
+  async ({ command, exec, manager }) => {
+    const { folder, env } = await prepare(manager);
+    await runAsUser(findCommands(command).replace(DOCUMENTED_TARBALL, await pack(folder)), folder, env);
+    const sources = join(folder, 'my-app/src');
+    expect(await runProgram(sources, `cd .. && ${exec}`, env)).toBe('3 books, 1 loan\n');
   },
 );

@@ -28,7 +28,7 @@ const TYPE_FAULTS: Readonly<Record<TypeFault, FaultMessage>> = {
     describe: (text) =>
       text === 'any' ? 'has a type that cannot be resolved' : `uses ${text}, which cannot be resolved`,
     remedy:
-      'Make the file compile; `npx tsc --noEmit` shows the cause. Check the name, the import and its path, and install missing packages. For a global of a package, list that in `types` of tsconfig.json.',
+      'Make the file compile; `npx tsc --noEmit` shows the cause. Check the name, the import and its path, and install missing packages, but never `@decoraft/…`, which `decoraft` contains: see docs/start/install.md. For a global of a package, list that in `types` of tsconfig.json.',
   },
   function: {
     code: 'type-function',

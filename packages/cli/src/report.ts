@@ -1,4 +1,5 @@
-import { diff } from 'node:util';
+// A named import would fail on an older Node.js, before Decoraft has refused that version.
+import * as util from 'node:util';
 import { unreachable } from 'decoraft/internal/base';
 import {
   type GenerateResult,
@@ -54,7 +55,7 @@ function diffLines(before: readonly string[], after: readonly string[]): readonl
   if (removed.length + added.length > MAX_COMPARED_LINES) return [{ line: start, removed, added }];
   const hunks: Hunk[] = [];
   let line = start;
-  for (const [operation, text] of diff(removed, added)) {
+  for (const [operation, text] of util.diff(removed, added)) {
     if (operation !== 0) {
       const last = hunks.at(-1);
       if (!last || last.line + last.removed.length < line) hunks.push({ line, removed: [], added: [] });

@@ -81,7 +81,7 @@ export async function createAuthority({ authorityKey, pin }: ClusterKeys): Promi
       });
       return {
         cert: leaf.toString('pem'),
-        key: KeyObject.from(pair.privateKey).export({ type: 'pkcs8', format: 'pem' }).toString(),
+        key: KeyObject.from(pair.privateKey).export({ type: 'pkcs8', format: 'pem' }),
         isDue: (atMs) => atMs >= nowMs + LIFE_MS / 2 || atMs < nowMs - BACKDATE_MS / 2,
       };
     },

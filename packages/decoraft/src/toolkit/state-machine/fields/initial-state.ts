@@ -44,7 +44,7 @@ function describeLoss(value: object): string | undefined {
 /** Returns the problem of a view, if it has one. */
 function addView(view: Uint8Array, viewsByBuffer: Map<ArrayBufferLike, Uint8Array[]>): string | undefined {
   const { buffer, byteOffset, length } = view;
-  if (!(buffer instanceof ArrayBuffer) || ('resizable' in buffer && buffer.resizable === true))
+  if (!(buffer instanceof ArrayBuffer) || buffer.resizable)
     return 'holds shared or resizable memory, which cannot be stored';
   const others = viewsByBuffer.get(buffer) ?? [];
   const overlaps = (other: Uint8Array): boolean =>
