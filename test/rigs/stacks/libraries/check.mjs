@@ -20,9 +20,9 @@ const LIBRARIES =
 const AMOUNT = '99.90';
 const DUE = new Date(Date.UTC(2030, 2, 10, 1));
 const COMPUTERS = [
-  { version: 20, env: { TZ: 'America/New_York', LC_ALL: 'de_DE.UTF-8' } },
-  { version: 22, env: { TZ: 'Asia/Kathmandu', LC_ALL: 'ar_EG.UTF-8' } },
-  { version: 24, env: { TZ: 'Pacific/Chatham', LC_ALL: 'tr_TR.UTF-8' } },
+  { version: '26.1', env: { TZ: 'America/New_York', LC_ALL: 'de_DE.UTF-8' } },
+  { version: '26.10', env: { TZ: 'Asia/Kathmandu', LC_ALL: 'ar_EG.UTF-8' } },
+  { version: process.versions.node, env: { TZ: 'Pacific/Chatham', LC_ALL: 'tr_TR.UTF-8' } },
 ];
 const KNOWN = {
   share: '24.98',
@@ -37,7 +37,6 @@ const KNOWN = {
   amount: 99.9,
   html: '<em>due-soon</em>',
   merged: 1,
-  hasCents: true,
 };
 const PROGRAM = `import { entities, startNode } from 'decoraft/server';
 import { Invoices, Reminder } from './generated/operations.js';
@@ -130,11 +129,12 @@ void test('no ID has repeated, and no replica had to be healed', (context) => {
   );
 });
 
-/** Adds invoices, with rejected commands in between. Then reads the copy of each node. */
+/** Adds invoices, with rejected commands and changed settings in between. Then reads the copy of each node. */
 async function addAndCompare(running) {
   const cluster = await open(running);
   for (let count = 0; count < 4; count++) {
     await assert.rejects(command(cluster, 'reject', 'ada'), { code: 'CommandRejected' });
+    assert.deepEqual(await command(cluster, 'estimate', 'ada', AMOUNT), ['25', '10']);
     const line = await command(cluster, 'add', 'ada', AMOUNT, new Date(Date.UTC(2030, 2, 10, 6 * count)));
     acknowledged.push(line);
     assert.deepEqual(JSON.parse(line).known, KNOWN);
@@ -150,7 +150,8 @@ async function addAndCompare(running) {
       return copy.lines.length >= acknowledged.length && copy;
     };
     const { engine, lines } = await until(`node ${node.id} has all results`, readAll, LIMIT_MS);
-    assert.ok(engine.startsWith(`v${node.computer.version}.`), `${engine} has answered for node ${node.id}`);
+    const isOwnEngine = `${engine}.`.startsWith(`v${node.computer.version}.`);
+    assert.ok(isOwnEngine, `${engine} has answered for node ${node.id}`);
     assert.deepEqual(lines, acknowledged);
     await checkQueriesAndIndexes(client);
     await client.close();
@@ -161,6 +162,7 @@ async function checkQueriesAndIndexes(client) {
   const line = await query(client, 'preview', 'ada', AMOUNT, DUE);
   otherLines.push(line);
   assert.deepEqual(JSON.parse(line).known, KNOWN);
+  assert.equal(JSON.parse(line).hasCents, true);
   const key = JSON.stringify(JSON.parse(line).known);
   assert.deepEqual(
     await query(client, 'indexKeys', 'ada'),
@@ -207,6 +209,7 @@ async function start(node, env) {
 
 /** Installs a version of Node.js from conda-forge, unless an earlier run has. */
 function findNode(version) {
+  if (version === process.versions.node) return process.execPath;
   const prefix = join(ROOT, `node_modules/.cache/node-${version}`);
   const flags = ['--yes', '--quiet', '--prefix', prefix, '--override-channels', '--channel', 'conda-forge'];
   if (!existsSync(join(prefix, 'bin/node')))
