@@ -5,9 +5,10 @@ import { DAY_MS } from './cron-pattern.js';
  * changes at most once within two days.
  */
 export class TimeZone {
-  /** Creating a format takes far longer than using it. */
+  /** Resolving a name takes far longer than using the zone. */
   static readonly #known = new Map<string, TimeZone>();
-  readonly #format: Intl.DateTimeFormat | undefined;
+  /** `undefined` for UTC, which therefore also works in a browser without `Temporal`. */
+  readonly #id: string | undefined;
 
   /** @throws RangeError for an unknown name. */
   static get(name: string): TimeZone {
@@ -18,15 +19,13 @@ export class TimeZone {
 
   private constructor(timeZone: string) {
     if (timeZone === 'UTC' || timeZone === '') return;
-    this.#format = new Intl.DateTimeFormat('en-US', { timeZone, timeZoneName: 'longOffset' });
+    // Stored jobs may have names such as `PST`, which only `Intl` resolves.
+    this.#id = new Intl.DateTimeFormat('en-US', { timeZone }).resolvedOptions().timeZone;
   }
 
   /** Returns how far the wall clock is ahead of UTC. */
   getOffsetMs(timeMs: number): number {
-    const match = /GMT([+-])(\d+):(\d+)(?::(\d+))?/.exec(this.#format?.format(timeMs) ?? '');
-    if (!match) return 0;
-    const [, sign, hours, minutes, seconds = 0] = match;
-    return Number(`${sign}1000`) * (Number(hours) * 3_600 + Number(minutes) * 60 + Number(seconds));
+    return (this.#toZoned(timeMs)?.offsetNanoseconds ?? 0) / 1e6;
   }
 
   toWallMs(timeMs: number): number {
@@ -35,16 +34,8 @@ export class TimeZone {
 
   /** Returns the first instant after `fromMs`, up to `toMs`, that has another offset. */
   findChange(fromMs: number, toMs: number): number | undefined {
-    const offsetMs = this.getOffsetMs(fromMs);
-    if (this.getOffsetMs(toMs) === offsetMs) return undefined;
-    let beforeMs = fromMs;
-    let changedMs = toMs;
-    while (changedMs - beforeMs > 1) {
-      const middleMs = Math.floor((beforeMs + changedMs) / 2);
-      if (this.getOffsetMs(middleMs) === offsetMs) beforeMs = middleMs;
-      else changedMs = middleMs;
-    }
-    return changedMs;
+    const changeMs = this.#toZoned(fromMs)?.getTimeZoneTransition('next')?.epochMilliseconds;
+    return changeMs !== undefined && changeMs <= toMs ? changeMs : undefined;
   }
 
   /** Returns the first instant at which the wall clock shows `wallMs`, or jumps over it. */
@@ -52,5 +43,10 @@ export class TimeZone {
     const timeMs = wallMs - this.getOffsetMs(wallMs - DAY_MS);
     const changeMs = this.findChange(wallMs - DAY_MS, timeMs);
     return changeMs === undefined ? timeMs : Math.max(changeMs, wallMs - this.getOffsetMs(changeMs));
+  }
+
+  #toZoned(timeMs: number): Temporal.ZonedDateTime | undefined {
+    if (this.#id === undefined) return undefined;
+    return Temporal.Instant.fromEpochMilliseconds(timeMs).toZonedDateTimeISO(this.#id);
   }
 }
