@@ -12,7 +12,7 @@ const REQUIRED_OPTIONS: ts.CompilerOptions = { strictNullChecks: true, skipLibCh
 
 /** Options for sources without a `tsconfig.json`. */
 export const DEFAULT_OPTIONS: ts.CompilerOptions = {
-  target: ts.ScriptTarget.ES2022,
+  target: ts.ScriptTarget.ESNext,
   module: ts.ModuleKind.NodeNext,
   moduleResolution: ts.ModuleResolutionKind.NodeNext,
   strict: true,
@@ -49,6 +49,7 @@ export class UserProject {
         ? { compilerOptions: { ...DEFAULT_OPTIONS, ...REQUIRED_OPTIONS } }
         : { tsConfigFilePath: tsconfig, compilerOptions: REQUIRED_OPTIONS }),
     });
+    addNewestLibrary(this.project);
     // ts-morph has no option for a cache of resolutions. It would also make each file that it has ever parsed a
     // root of the program, so a removed import would keep its effect.
     const program = this.project.getProgram() as unknown as ResettableProgram;
@@ -174,6 +175,23 @@ export class UserProject {
     const format = ts.getImpliedNodeFormatForFile(importer, cache.getPackageJsonInfoCache(), host, options);
     return (format === ts.ModuleKind.ESNext && resolveAs(format)) || resolveAs();
   }
+}
+
+/**
+ * The user's compiler may be newer than that of ts-morph, which drops a `lib` or `target` such as `es2026`. It also has an
+ * older default `target`. In each of these cases, `esnext` is the closest that it has.
+ */
+function addNewestLibrary(project: Project): void {
+  const { lib, target = ts.ScriptTarget.ESNext } = project.getCompilerOptions();
+  const hasDroppedLibrary = project
+    .getConfigFileParsingDiagnostics()
+    .some(({ compilerObject }) =>
+      ts.flattenDiagnosticMessageText(compilerObject.messageText, '').includes('--lib'),
+    );
+  project.compilerOptions.set({
+    target,
+    ...(lib && hasDroppedLibrary && { lib: [...lib, 'lib.esnext.d.ts'] }),
+  });
 }
 
 const createResolutionCache = () => ts.createModuleResolutionCache('/', (path) => path);

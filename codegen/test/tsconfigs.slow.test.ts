@@ -23,6 +23,19 @@ test('a source without a tsconfig.json is read with default options', { tags: 'l
   expect(getValue(run(workspace), 'a.table.ts')).toBe('number');
 });
 
+test.each([{ lib: ['es2026'] }, { lib: ['es2022', 'es2026.collection', 'dom'] }, { target: 'es2026' }, {}])(
+  'the options %j of a newer compiler have the newest built-ins',
+  (options) => {
+    const workspace = new Workspace({
+      'tsconfig.json': tsconfig({}, options),
+      'model.ts':
+        "const value = new Map<string, bigint>().getOrInsert('a', 1n);\nexport interface Item { value: typeof value }",
+      'a.machine.ts': aliased('A'),
+    });
+    expect(getValue(run(workspace), 'a.table.ts')).toBe('bigint');
+  },
+);
+
 test('the global types of the project are known', { tags: 'long' }, () => {
   const workspace = new Workspace({
     'tsconfig.json': tsconfig({}),

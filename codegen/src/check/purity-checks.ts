@@ -155,7 +155,7 @@ const IMPURITY_MESSAGES: Readonly<Record<ImpurityKind, ImpurityMessages>> = {
     describe: 'depends on data about languages and time zones, which changes between versions of Node.js',
     remedy: {
       ...forAllRoles(
-        'To use a time zone, convert in the client or in a service, and pass milliseconds since 1970: packages such as Luxon use the same data. Compare strings with < and >, and format values in the client.',
+        'To use a time zone, convert in the client or in a service, and pass milliseconds since 1970: packages such as Luxon use the same data. UTC and fixed offsets are safe. Compare strings with < and >, and format values in the client.',
       ),
       query:
         'Return the plain value, and convert or format it in the client. Compare strings with < and >. In a @qry that no command or workflow calls, you may allow it: `// decoraft-allow impure-locale: only shown`.',

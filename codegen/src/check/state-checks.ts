@@ -83,7 +83,8 @@ const STATE_FAULTS: Readonly<Record<StateFault, FaultMessage>> = {
   library: {
     code: 'state-library',
     describe: (text) => `an instance of ${text}`,
-    remedy: 'Use primitives, bigint, Date, Map, Set, ArrayBuffer, typed arrays, arrays or plain objects.',
+    remedy:
+      'Use primitives, bigint, Date, Map, Set, ArrayBuffer, typed arrays, arrays or plain objects. For a value of Temporal, store its text.',
   },
 };
 

@@ -28,7 +28,7 @@ const TYPE_FAULTS: Readonly<Record<TypeFault, FaultMessage>> = {
     describe: (text) =>
       text === 'any' ? 'has a type that cannot be resolved' : `uses ${text}, which cannot be resolved`,
     remedy:
-      'Make the file compile; `npx tsc --noEmit` shows the cause. Check the name, the import and its path, and install missing packages, but never `@decoraft/…`, which `decoraft` contains: see docs/start/install.md. For a global of a package, list that in `types` of tsconfig.json.',
+      'Make the file compile; `npx tsc --noEmit` shows the cause. Check the name, the import and its path, and install missing packages, but never `@decoraft/…`, which `decoraft` contains: see docs/start/install.md. For a global of a package, list that in `types` of tsconfig.json. If the file compiles, it uses a built-in that is newer than the compiler of the generator: write the type out.',
   },
   function: {
     code: 'type-function',
@@ -55,7 +55,7 @@ const TYPE_FAULTS: Readonly<Record<TypeFault, FaultMessage>> = {
   library: {
     code: 'type-library',
     describe: (text) => `is of type ${text}, which cannot be sent`,
-    remedy: `Use primitives, bigint, Date, Uint8Array (also for a Buffer), Map, Set, arrays or plain objects. For typed arrays such as Float32Array, or a part that your values never have, ${MARK}.`,
+    remedy: `Use primitives, bigint, Date, Uint8Array (also for a Buffer), Map, Set, arrays or plain objects. For a value of Temporal, send its text. For typed arrays such as Float32Array, or a part that your values never have, ${MARK}.`,
   },
   'added-property': {
     code: 'type-library',

@@ -25,7 +25,7 @@ import { type Application, type Build, isBuiltIn } from './plan.js';
 import { retire } from './retired.js';
 import { createStored, type Stored } from './stored-text.js';
 
-const NEW_RULES = `All classes move to version ${RULES_VERSION} of the rules: a command fails if the state would not keep what it has computed. Run your tests.`;
+const NEW_RULES = `All classes move to version ${RULES_VERSION} of the rules, whose differences Decoraft's changelog lists. Run your tests.`;
 
 /**
  * Compiles an application. Its generated files must be on disk.

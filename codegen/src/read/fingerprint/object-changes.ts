@@ -1,5 +1,5 @@
 import { ts } from 'ts-morph';
-import { MUTATING_METHODS } from '../purity/mutations.js';
+import { MUTATING_METHODS } from '../purity/built-in-methods.js';
 import { findAssignment } from '../purity/syntax.js';
 import type { Closure } from './graph.js';
 import { unwrap } from './syntax.js';

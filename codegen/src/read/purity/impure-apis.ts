@@ -192,6 +192,7 @@ const GLOBAL_FUNCTIONS: ReadonlyMap<string, Verdict> = new Map([
     'clearImmediate',
     'cancelAnimationFrame',
     'cancelIdleCallback',
+    'PerformanceObserver',
   ]),
   ...withVerdict('io', [
     'fetch',
@@ -214,6 +215,7 @@ const GLOBAL_FUNCTIONS: ReadonlyMap<string, Verdict> = new Map([
     'prompt',
   ]),
   ...withVerdict('code', ['eval', 'Function', 'WeakRef', 'FinalizationRegistry', 'SharedArrayBuffer']),
+  ['PerformanceMark', called('environment')],
   ['__dirname', read('environment')],
   ['__filename', read('environment')],
 ]);
@@ -231,7 +233,7 @@ const APPROXIMATE_FUNCTIONS = [
 
 const GLOBAL_MEMBERS: ReadonlyMap<string, Verdict> = new Map([
   ['Date.now', called('clock')],
-  ['Temporal.Now', called('environment')],
+  ['Temporal.Now', called('clock')],
   ['performance.now', called('clock')],
   ['performance.timeOrigin', read('clock')],
   ['process.hrtime', called('clock')],
@@ -246,6 +248,8 @@ const GLOBAL_MEMBERS: ReadonlyMap<string, Verdict> = new Map([
   ['crypto.getRandomValues', called('random')],
   ['crypto.subtle', called('await')],
   ['Array.fromAsync', called('await')],
+  ['AbortSignal.timeout', called('timer')],
+  ['URL.createObjectURL', called('environment')],
   ['Error.captureStackTrace', called('code')],
   ['Error.prepareStackTrace', called('code')],
   ['Error.stackTraceLimit', called('code')],
@@ -337,13 +341,28 @@ const NODE_MODULES: ReadonlyMap<string, ImpurityKind | undefined> = new Map<stri
 const PURE_CRYPTO_MEMBERS: ReadonlySet<string> = new Set([
   ...'createHash createHmac hash timingSafeEqual getHashes constants'.split(' '),
   ...'pbkdf2Sync scryptSync hkdfSync createPublicKey createSecretKey verify createVerify'.split(' '),
-  ...'createCipheriv createDecipheriv Hash Hmac KeyObject'.split(' '),
+  ...'argon2Sync createCipheriv createDecipheriv createMac Hash Hmac KeyObject'.split(' '),
 ]);
 
 /** Members of `node:crypto` that a release takes from the seed of its command. */
 const SEEDED_CRYPTO_MEMBERS: ReadonlySet<string | undefined> = new Set(
-  'getRandomValues randomBytes randomFillSync randomInt randomUUID'.split(' '),
+  'getRandomValues randomBytes randomFillSync randomInt randomUUID randomUUIDv7'.split(' '),
 );
+
+/** The impure members of the modules without side effects. */
+const MODULE_MEMBERS: ReadonlyMap<string, Verdict> = new Map([
+  ...withVerdict('await', [
+    ...'assert.rejects assert.doesNotReject crypto.subtle events.on events.once'.split(' '),
+    ...'util.aborted util.callbackify util.promisify'.split(' '),
+  ]),
+  ...withVerdict('timer', ['util.debounce', 'util.throttle']),
+  ...withVerdict('environment', [
+    ...'path.relative path.resolve url.pathToFileURL'.split(' '),
+    ...'util.convertProcessSignalToExitCode util.setTraceSigInt'.split(' '),
+    ...'util.getSystemErrorMap util.getSystemErrorMessage util.getSystemErrorName'.split(' '),
+  ]),
+  ['util.getCallSites', called('code')],
+]);
 
 /** Functions that bypass the traps of the undo log's proxies, so that it cannot notice them. */
 const PROXY_DETECTORS: ReadonlySet<string> = new Set([
@@ -371,11 +390,8 @@ function getModuleVerdict(module: string, names: readonly string[]): Verdict | u
   const name = module.split('/', 1)[0] ?? '';
   if (name === 'crypto' && member !== undefined && PURE_CRYPTO_MEMBERS.has(member)) return undefined;
   if (name === 'crypto' && SEEDED_CRYPTO_MEMBERS.has(member)) return called('random');
-  if (name === 'crypto' && member === 'subtle') return { kind: 'await', isValue: false };
-  if (name === 'util' && member === 'promisify') return { kind: 'await', isValue: false };
-  if (name === 'path' && (member === 'resolve' || member === 'relative')) {
-    return { kind: 'environment', isValue: false };
-  }
+  const verdict = MODULE_MEMBERS.get(`${name}.${member}`);
+  if (verdict) return verdict;
   if (module === 'timers/promises') return { kind: 'timer', isValue: false };
   const kind = NODE_MODULES.has(name) ? NODE_MODULES.get(name) : 'io';
   // Only these members are plain values.

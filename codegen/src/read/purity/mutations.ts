@@ -1,4 +1,5 @@
 import { ts } from 'ts-morph';
+import { mayChangeReceiver, MUTATING_METHODS } from './built-in-methods.js';
 import type { References, Symbols } from './symbols.js';
 import {
   findAssignment,
@@ -31,7 +32,7 @@ interface Flow {
   readonly node: ts.Node;
   /** Whether assigning to the expression changes the value under analysis. */
   readonly isAssignable: boolean;
-  /** Whether it is a new object, such as an iterator. */
+  /** Whether it is a new iterator over the value. */
   readonly isFresh: boolean;
 }
 
@@ -119,9 +120,8 @@ export class MutationFinder {
   ): Flow | undefined {
     const name = getPropertyName(member);
     const nameNode = ts.isPropertyAccessExpression(member) ? member.name : member.argumentExpression;
-    const declared = this.#symbols
-      .find(nameNode)
-      ?.declarations?.find((declaration) => this.#symbols.isUserCode(declaration));
+    const symbol = this.#symbols.find(nameNode);
+    const declared = symbol?.declarations?.find((declaration) => this.#symbols.isUserCode(declaration));
     if (declared) {
       const method = getFunction(declared);
       const own = method && this.#getUsesOfThis(method);
@@ -129,7 +129,7 @@ export class MutationFinder {
       return own?.isReturned === true ? { node: call, isAssignable: false, isFresh: false } : undefined;
     }
     if (name === undefined) return undefined;
-    if (MUTATING_METHODS.test(name) && !(isFresh && name === 'next')) return void uses.changes.push(call);
+    if (!isFresh && mayChangeReceiver(name, symbol, this.#symbols)) return void uses.changes.push(call);
     if (CALLBACK_METHODS.has(name))
       for (const argument of call.arguments) this.#followCallback(argument, uses);
     const given = getAccessKind(name);
@@ -187,7 +187,7 @@ export class MutationFinder {
     if (!ts.isIdentifier(name)) {
       for (const element of name.elements) {
         if (!ts.isBindingElement(element) || element.dotDotDotToken) continue;
-        this.#followName(element.name, from, isFresh, uses);
+        this.#followName(element.name, from, false, uses);
       }
       return;
     }
@@ -354,13 +354,6 @@ function listBindings(declaration: ts.NamedDeclaration): readonly ts.NamedDeclar
   if (!name || !('elements' in name)) return [declaration];
   return [...name.elements].filter(ts.isBindingElement).flatMap(listBindings);
 }
-
-/**
- * Mutating methods of library classes. Matched by name only: no library class has a pure method with such a
- * name.
- */
-export const MUTATING_METHODS =
-  /^(?:set|add|delete|clear|push|pop|shift|unshift|splice|sort|reverse|fill|copyWithin|next|append|set[A-Z]\w*)$/;
 
 /** Array methods that pass elements to a callback. */
 const CALLBACK_METHODS: ReadonlySet<string> = new Set(

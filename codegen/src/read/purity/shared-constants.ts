@@ -6,7 +6,7 @@ import { ts } from 'ts-morph';
 import type { References, Symbols } from './symbols.js';
 import { canRunAfter, getNameNode, isTransparent } from './syntax.js';
 
-const STORING_METHODS = /^(?:set|add|push|unshift|splice|fill)$/;
+const STORING_METHODS = /^(?:set|add|push|unshift|splice|fill|getOrInsert)$/;
 const SEARCHING_METHODS = /^(?:has|get|delete|includes|indexOf)$/;
 
 /** Takes all uses of constants by one machine, and returns the wrong ones. */

@@ -30,6 +30,7 @@ import {
   type ModuleVariable,
   unwrap,
 } from './syntax.js';
+import { usesZoneRules } from './zone-rules.js';
 
 /**
  * Impure expressions and references of a piece of code. Does not depend on the caller, so it is computed
@@ -200,6 +201,8 @@ class CodeWalker {
       if (name !== undefined && this.#thisDepth === 0) return void this.references.push({ kind, name, node });
     }
     if (!path) this.#resolveMember(node, name);
+    // A module such as `node:crypto` is impure as a whole, but this code only takes a pure member of it.
+    if (path?.module !== undefined && path.names.length === 1 && ts.isIdentifier(owner)) return;
     this.#visit(node.expression);
   }
 
@@ -229,6 +232,7 @@ class CodeWalker {
     const text = getStringConversionImpurity(node, this.#symbols);
     if (text) this.#report(text, node);
     if (isUnstableSort(node, this.#symbols)) this.#report('order', node);
+    if (usesZoneRules(node, this.#symbols)) this.#report('locale', node);
     this.#visit(callee);
     node.arguments.forEach(this.#visit);
     if (this.#isForeignPromise(node, path)) this.#report('await', callee);
@@ -265,6 +269,7 @@ class CodeWalker {
   #visitConstruction(node: ts.NewExpression): void {
     const path = this.#paths.find(node.expression);
     if (path && isCurrentDate(path, node)) this.#report('clock', node);
+    if (usesZoneRules(node, this.#symbols)) this.#report('locale', node);
     if (path && getVerdict(path) === undefined) return node.arguments?.forEach(this.#visit);
     this.#visitChildren(node);
   }

@@ -66,6 +66,12 @@ export function isModuleVariable(declaration: ts.Node): declaration is ModuleVar
   return ts.isSourceFile(statement.parent) || ts.isModuleBlock(statement.parent);
 }
 
+/** Whether a declaration lies in a namespace such as `Intl`. */
+export function isInNamespace(declaration: ts.Node, name: string): boolean {
+  const isNamed = (node: ts.Node): boolean => ts.isModuleDeclaration(node) && node.name.text === name;
+  return ts.findAncestor(declaration, isNamed) !== undefined;
+}
+
 export function isStatic(node: ts.Node): boolean {
   if (!ts.canHaveModifiers(node)) return false;
   return node.modifiers?.some(({ kind }) => kind === ts.SyntaxKind.StaticKeyword) ?? false;
