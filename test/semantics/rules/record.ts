@@ -24,6 +24,15 @@ const COMMANDS = {
   unknownFile: "return (this.total += calendar.getFirstDay('xx'));",
   counterInDate: 'this.day.setTime(next()); return 1;',
   host: 'return (this.total += getProcessId());',
+  temporal: 'return (this.total += today.addMonth());',
+  temporalClock: 'return (this.total += today.readClock());',
+  temporalInField: 'this.anything = today.createInstant(); return 1;',
+  rawJsonInField: 'this.anything = today.createRawJson(); return 1;',
+  rawJsonInRow: "this.rows.set('a', today.createRawJson()); return 1;",
+  getOrInsert: "return today.getOrInsert(this.lists, 'a').push(1);",
+  addedObjects: 'return this.objects.add({ count: 1 }).add({ count: 2 }).add({ count: 3 }).size;',
+  intersection: 'return (today.intersect(this.objects)[0]!.count += 1);',
+  timeOrderedId: 'this.anything = today.createId(); return 1;',
 };
 
 const SOURCES = {
@@ -53,17 +62,34 @@ export const draw = () => (pool.length === 0 && (pool = [Math.random(), Math.ran
   'src/node_modules/calendar/index.js': `'use strict';
 const load = require;
 exports.getFirstDay = (locale) => { try { return load('./' + locale); } catch { return 7; } };`,
+  'src/today.js': `import crypto from 'node:crypto';
+export const addMonth = () => Temporal.PlainDate.from('2030-01-31').add({ months: 1 }).day;
+export const readClock = () => Temporal.Now.instant().epochMilliseconds;
+export const createInstant = () => new Date(0).toTemporalInstant();
+export const createRawJson = () => ({ id: JSON.rawJSON('12345678901234567890') });
+export const getOrInsert = (map, key) => map.getOrInsert(key, []);
+export const intersect = (set) => [...set.intersection(new Set(set.values().take(1)))];
+export const createId = () => crypto.randomUUIDv7();`,
+  'src/today.d.ts': `export const addMonth: () => number, readClock: () => number;
+export const createInstant: () => unknown, createRawJson: () => unknown, createId: () => unknown;
+export function getOrInsert(map: Map<string, number[]>, key: string): number[];
+export function intersect<Item>(set: Set<Item>): Item[];`,
   'src/till.machine.ts': `import calendar from 'calendar';
 import { cmd, StateMachine, table } from 'decoraft';
 import { type Steps, workflow, Workflow } from 'decoraft/workflows';
 import { draw } from 'pool';
 import { createCart, double, getProcessId, next } from 'serials';
+import * as today from './today.js';
 export class Till extends StateMachine {
   private total = 0;
   private day = new Date(0);
   private list: number[] = [];
   private views: Uint8Array[] = [];
   private cart = { total: 0 };
+  private anything: unknown;
+  private lists = new Map<string, number[]>();
+  private objects = new Set<{ count: number }>();
+  private readonly rows = table<string, unknown>();
   private readonly plans = table<string, { until: Date }>();
   ${Object.entries(COMMANDS)
     .map(([name, body]) => `@cmd ${name}(): number { ${body} }`)

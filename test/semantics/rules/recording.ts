@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import type { Files, Project } from '../../project/project.js';
 import { createReplica } from '../../toolkit/state-machine/nested/support.js';
 
-export const getRulesRecording = (rules: number): string =>
+export const getRulesRecording = (rules: number | string): string =>
   join(import.meta.dirname, '../recordings', `rules-${rules}`, 'log.json');
 
 export interface RulesRecording {

@@ -6,15 +6,19 @@ import { beforeEach, expect, it, onTestFinished, vi } from 'vitest';
 import { Project } from '../../project/project.js';
 import { describeState, getRulesRecording, openReplica, type RulesRecording } from './recording.js';
 
-const read = (rules: number) => JSON.parse(readFileSync(getRulesRecording(rules), 'utf8')) as RulesRecording;
+/** Has the calls whose effects version 3 has changed, as version 2 runs them. */
+const BEFORE_THIRD = '2-before-3';
 
-function open(rules: number): Project {
+const read = (rules: number | string) =>
+  JSON.parse(readFileSync(getRulesRecording(rules), 'utf8')) as RulesRecording;
+
+function open(rules: number | string): Project {
   const project = new Project(read(rules).files);
   onTestFinished(() => project.remove());
   return project;
 }
 
-function replay(replica: Replica, rules: number): void {
+function replay(replica: Replica, rules: number | string): void {
   for (const [at, { data, state }] of read(rules).entries.entries()) {
     replica.apply({ index: at + 1, term: 1, data: new Uint8Array(Buffer.from(data, 'base64')) });
     expect(
@@ -29,8 +33,8 @@ beforeEach(() => {
   return () => debug.mockRestore();
 });
 
-it.each(Array.from({ length: RULES_VERSION }, (_, at) => at + 1))(
-  'a log with version %i of the rules replays to its hashes, after the next release',
+it.each([...Array.from({ length: RULES_VERSION }, (_, at) => at + 1), BEFORE_THIRD])(
+  'a log with version %s of the rules replays to its hashes, after the next release',
   async (rules) => {
     const project = open(rules);
     await project.decoraft('release');
@@ -52,6 +56,18 @@ it('the recordings differ where version 2 refuses a wrong result', () => {
     'counting',
   ]);
   expect(Object.values(first).filter(isRefused)).toEqual([]);
+});
+
+it('the recordings differ where version 3 has the built-ins of today', () => {
+  const [before, third] = [read(BEFORE_THIRD).results, read(3).results];
+  const differing = Object.keys(before).filter((name) => before[name] !== third[name]);
+  expect(differing.map((name) => `${name}: ${String(before[name])} → ${typeof third[name]}`)).toEqual([
+    'temporal: CommandRejected → number',
+    'temporalClock: CommandRejected → number',
+    'rawJsonInField: 1 → string',
+    'rawJsonInRow: 1 → string',
+    'timeOrderedId: CommandRejected → number',
+  ]);
 });
 
 it('only `decoraft release` takes the new rules for unchanged code, and says so', async () => {

@@ -17,7 +17,7 @@ const STORED_FORMAT = 2;
  * The rules that a new release runs under: its globals, its top-level values, and the values that it may store.
  * A release keeps its rules for good, so that its log replays as it has run.
  */
-export const RULES_VERSION = 2;
+export const RULES_VERSION = 3;
 
 export interface ReleaseManifest {
   /** See `Code`. */

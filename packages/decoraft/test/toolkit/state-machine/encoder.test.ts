@@ -244,15 +244,15 @@ describe('a value that is not data is rejected with its path', () => {
 
 describe('a row takes the same values as a field', () => {
   function expectFrozenCopy(value: unknown): void {
-    const expected = copyState([value], 'things', false) as object;
+    const expected = copyState([value], 'things', 1) as object;
     for (const object of findReachable(expected)) if (getKind(object) === 'plain') Object.freeze(object);
-    expect(isSameGraph(decodeState(encodeRowValue([value], 'things', false).value), expected)).toBe(true);
+    expect(isSameGraph(decodeState(encodeRowValue([value], 'things', 1).value), expected)).toBe(true);
   }
 
   it('of every supported kind', () => fc.assert(fc.property(graph, expectFrozenCopy)));
 
   it('with one size for all numbers, so that a user at its quota can change them', () => {
-    const sizes = [0, -0.5, 2 ** 40].map((number) => encodeRowValue(number, 'things', false).value.length);
+    const sizes = [0, -0.5, 2 ** 40].map((number) => encodeRowValue(number, 'things', 1).value.length);
     expect(new Set(sizes).size).toBe(1);
   });
 

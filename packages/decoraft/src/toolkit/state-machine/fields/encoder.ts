@@ -25,7 +25,7 @@ import {
   writeText,
 } from './format.js';
 import { createRefusal, describeIrregularity } from './intake.js';
-import { createFault, findLoss, haveOverlap, OVERLAP } from './losses.js';
+import { createFault, findLoss, findOpaqueValue, haveOverlap, OVERLAP } from './losses.js';
 import { weighHoles } from './memory.js';
 import { type Collection, countHoles, isLockedByUser, type Properties } from './object-graph.js';
 import { findHandler } from './proxies/handler.js';
@@ -110,15 +110,15 @@ export interface EncodedValue {
 /**
  * Checks and encodes a value straight from the user's code. Its objects and arrays decode as frozen.
  *
- * @param isExact See `Intake`.
+ * @param rules See `Intake`.
  * @throws DecoraftError `InvalidArgument` for each value that `Intake` would refuse for a field.
  */
-export function encodeRowValue(given: unknown, where: string, isExact: boolean): EncodedValue {
+export function encodeRowValue(given: unknown, where: string, rules: number): EncodedValue {
   if (isSimple(given)) {
     const value = writeSimple(new ByteWriter(16), given).finish();
     return { objects: undefined, value, valueWeight: value.length };
   }
-  const encoder = new StateEncoder(given, where, isExact ? 'exact row' : 'row');
+  const encoder = new StateEncoder(given, where, rules);
   const value = encoder.next(Infinity) ?? NO_BYTES;
   const { objects } = encoder;
   if (objects && haveOverlap(objects)) throw createRefusal(where, OVERLAP);
@@ -164,7 +164,7 @@ export class StateEncoder {
   readonly #where: string;
   /** A state has passed `Intake`, and must be stored as it is. A row has not, and can still be refused. */
   readonly #isRow: boolean;
-  readonly #isExact: boolean;
+  readonly #rules: number;
   #writer = new ByteWriter(128);
   /** The size at which the current piece is full. */
   #limit = 0;
@@ -183,9 +183,10 @@ export class StateEncoder {
   /** Containers with the tag `irregular`. */
   #irregular: Set<Container> | undefined;
 
-  constructor(root: unknown, where: string, source: 'state' | 'row' | 'exact row' = 'state') {
-    this.#isRow = source !== 'state';
-    this.#isExact = source === 'exact row';
+  /** @param rulesOfRow Set for a row: the rules of the code that has computed it. */
+  constructor(root: unknown, where: string, rulesOfRow?: number) {
+    this.#isRow = rulesOfRow !== undefined;
+    this.#rules = rulesOfRow ?? 1;
     this.#root = root;
     this.#where = where;
   }
@@ -258,7 +259,7 @@ export class StateEncoder {
     if (number !== undefined) return void this.#writer.u8(TAG.reference).u32(number);
     this.#numbers.add(value);
     // The object behind a proxy has passed `Intake`, and its field keeps its changes.
-    if (this.#isExact && !findHandler(value)) this.#admit(value);
+    if (this.#rules >= 2 && !findHandler(value)) this.#admit(value, segment);
     switch (getDataKind(value)) {
       case 'object':
       case 'array':
@@ -278,8 +279,9 @@ export class StateEncoder {
     }
   }
 
-  #admit(object: object): void {
-    const loss = findLoss(object, 'row');
+  #admit(object: object, segment: PathSegment): void {
+    const opaque = this.#rules >= 3 ? findOpaqueValue(object, segment || undefined) : undefined;
+    const loss = opaque ?? findLoss(object, 'row');
     if (loss) throw createRefusal(this.#where, loss);
     if (this.objects) this.objects.push(object);
     else this.objects = [object];

@@ -15,7 +15,7 @@ import {
   Secret,
 } from '../../base/index.js';
 import { isDense } from './before-images.js';
-import { createFault, type Fault, findLoss, haveOverlap, OVERLAP } from './losses.js';
+import { createFault, type Fault, findLoss, findOpaqueValue, haveOverlap, OVERLAP } from './losses.js';
 import { weighHoles, weighObject, weighSlot } from './memory.js';
 import { createEmpty, isLockedByUser, isReference, type Properties } from './object-graph.js';
 
@@ -34,13 +34,13 @@ export class Intake {
   fault: Fault | undefined;
   /** The estimated memory of the new values. Never less than they add to `weighState`. */
   bytes = 0;
-  readonly #isExact: boolean;
+  readonly #rules: number;
   readonly #owner: Owner | undefined;
   #copies: Map<object, object> | undefined;
 
-  /** @param isExact Whether to refuse an object whose copy would behave differently. See `losses.ts`. */
-  constructor(isExact: boolean, owner?: Owner) {
-    this.#isExact = isExact;
+  /** @param rules From version 2 on, an object is refused if its copy would behave differently. See `losses.ts`. */
+  constructor(rules: number, owner?: Owner) {
+    this.#rules = rules;
     this.#owner = owner;
   }
 
@@ -54,7 +54,9 @@ export class Intake {
     if (!isReference(value)) return this.#check(value, key);
     const owned = this.#owner?.findOwned(value);
     if (owned) return this.#check(owned, key);
-    this.#check(value, key);
+    const opaque = this.#rules >= 3 ? findOpaqueValue(value, key) : undefined;
+    if (opaque) this.addFault(opaque);
+    else this.#check(value, key);
     let copy = this.findCopy(value);
     if (!copy) (this.#copies ??= new Map()).set(value, (copy = createCopy(value)));
     return copy;
@@ -83,7 +85,7 @@ export class Intake {
     if (!this.#copies) return;
     for (const [original, copy] of this.#copies) this.#fill(original, copy);
     // An owner has further binary data, and makes this check itself.
-    if (this.#isExact && !this.#owner && haveOverlap(this.#copies.keys())) this.addFault(OVERLAP);
+    if (this.#rules >= 2 && !this.#owner && haveOverlap(this.#copies.keys())) this.addFault(OVERLAP);
   }
 
   #check(value: unknown, key: unknown): unknown {
@@ -97,7 +99,7 @@ export class Intake {
     // The keys of an object count in `take`, so the empty copy is enough.
     this.bytes += weighObject(copy);
     if (kind === 'secret') return;
-    const loss = this.#isExact ? findLoss(original, 'field') : undefined;
+    const loss = this.#rules >= 2 ? findLoss(original, 'field') : undefined;
     if (loss) return this.addFault(loss);
     if (kind === 'map') {
       for (const [key, value] of original as Map<unknown, unknown>)
@@ -168,11 +170,11 @@ export function createRefusal(where: string, { remedy, what }: Fault): DecoraftE
 /**
  * Returns a copy of a whole state.
  *
- * @param isExact See {@link Intake}.
+ * @param rules See {@link Intake}.
  * @throws DecoraftError `InvalidArgument` if it is not data.
  */
-export function copyState(state: unknown, where: string, isExact: boolean): unknown {
-  const intake = new Intake(isExact);
+export function copyState(state: unknown, where: string, rules: number): unknown {
+  const intake = new Intake(rules);
   const copy = intake.take(state);
   intake.finish();
   if (intake.fault !== undefined) throw createRefusal(where, intake.fault);

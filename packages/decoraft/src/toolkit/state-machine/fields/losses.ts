@@ -3,6 +3,7 @@
  * store such an object. Earlier rules store the copy anyway. Logs depend on each decision in this file.
  */
 import { getBytes, getDataKind, getMemoryClass } from '../../base/index.js';
+import { findTemporalClass } from '../realm/temporal.js';
 
 /** The reason why a value cannot be stored. */
 export interface Fault {
@@ -31,6 +32,22 @@ export function createFault(
     what: typeof key === 'string' ? `${what} under ${JSON.stringify(key.slice(0, 60))}` : what,
     remedy,
   };
+}
+
+/**
+ * Finds an object whose content only the engine can read. Version 3 of the rules checks this first. Earlier rules store
+ * raw JSON as a plain object, and refuse `Temporal` with the remedy for any class.
+ */
+export function findOpaqueValue(object: object, key: unknown): Fault | undefined {
+  if (JSON.isRawJSON(object))
+    return createFault('raw JSON', key, 'store its text, and call JSON.rawJSON(text) when you need the JSON');
+  const name = getDataKind(object) ? undefined : findTemporalClass(object);
+  if (name === undefined) return undefined;
+  return createFault(
+    `a ${name}`,
+    key,
+    `store the text of its toString(), and read that with ${name}.from(text)`,
+  );
 }
 
 /**

@@ -1,7 +1,7 @@
 import { DecoraftError, getErrorMessageWithoutCode } from '../../base/index.js';
 import { isEvent } from '../api/event.js';
 import type { StateMachine } from '../api/machine.js';
-import { isExact } from '../realm/realm.js';
+import { getRules, isExact } from '../realm/realm.js';
 import type { BugSource } from './bugs.js';
 import { decodeState, StateDecoder } from './decoder.js';
 import { encodeState } from './encoder.js';
@@ -163,7 +163,7 @@ export function adoptState(machine: NamedMachine, where: string): readonly objec
 
 /** Like {@link adoptState}, for a new instance of a class whose names of fields were checked. */
 export function copyFields(instance: StateMachine, where: string): readonly object[] {
-  const intake = new Intake(isExact(instance));
+  const intake = new Intake(getRules(instance));
   if (isExact(instance))
     for (const key of listUnusualFields(instance)) intake.addFault(describeUnusualField(key));
   const copies: Fields = {};
@@ -196,7 +196,7 @@ export function assertKeepsInitialValues(
     return !enumerable && typeof value !== 'function' && !tables.includes(key as string);
   });
   if (hidden !== undefined) throw createRefusal(where, describeUnusualField(hidden));
-  copyState(getFields(machine), where, true);
+  copyState(getFields(machine), where, getRules(instance));
 }
 
 /** The sorted names of the state fields of a machine. */

@@ -99,8 +99,8 @@ export function hideTables(instance: object, names: readonly string[]): void {
 }
 
 /** Returns a value as a table would return it. Throws like `encodeRowValue`. */
-export function copyFrozen(value: unknown, where: string, isExact = false): unknown {
-  return decodeState(encodeRowValue(value, where, isExact).value);
+export function copyFrozen(value: unknown, where: string, rules = 1): unknown {
+  return decodeState(encodeRowValue(value, where, rules).value);
 }
 
 /** Runs a function of the user that may only depend on its arguments, with the sources of `runProbed`. */
@@ -114,7 +114,7 @@ export function callPure<Result>(
 }
 
 /**
- * @param isExact See `Intake`. A value that was stored or copied before needs no such check.
+ * @param rules See `Intake`. A value that was stored or copied before only needs the checks of version 1.
  * @throws DecoraftError `InvalidArgument`; what an index throws.
  */
 export function encodeRow(
@@ -122,9 +122,9 @@ export function encodeRow(
   key: RowKey,
   given: unknown,
   where: string,
-  isExact = false,
+  rules = 1,
 ): EncodedRow {
-  const { objects, value, valueWeight } = encodeRowValue(given, where, isExact);
+  const { objects, value, valueWeight } = encodeRowValue(given, where, rules);
   if (valueWeight > MAX_VALUE_BYTES) {
     const problem = `a value takes ${valueWeight} bytes, but a row holds ${MAX_VALUE_BYTES}`;
     throw new DecoraftError('InvalidArgument', `${where}: ${problem}; divide it among several rows`);

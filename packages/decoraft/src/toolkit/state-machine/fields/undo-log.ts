@@ -15,7 +15,7 @@
 import { compareText } from '../../base/index.js';
 import { isEvent } from '../api/event.js';
 import { getContext } from '../realm/context.js';
-import { isExact } from '../realm/realm.js';
+import { getRules, isExact } from '../realm/realm.js';
 import { ContentCopy } from './content-copy.js';
 import type { Digest } from './digest.js';
 import { Intake, type Owner } from './intake.js';
@@ -76,7 +76,7 @@ export class UndoLog implements Recorder, Owner {
     this.observer = observer;
     this.#machine = machine;
     this.#isExact = isExact(machine.instance);
-    this.#intake = new Intake(this.#isExact, this);
+    this.#intake = new Intake(getRules(machine.instance), this);
     this.#fields = machine.instance as unknown as Properties;
     this.#names = Object.keys(this.#fields);
     this.#values = this.#names.map((name) => this.#fields[name]);

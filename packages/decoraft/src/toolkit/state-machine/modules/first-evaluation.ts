@@ -107,10 +107,10 @@ export class FirstEvaluation implements Values {
    *
    * @throws TypeError With the first variable that differs.
    */
-  assertAlike(other: FirstEvaluation, varied: ProbedInput): void {
+  assertAlike(other: FirstEvaluation, varied: ProbedInput, rules: number): void {
     const theirs = other.#listOwnValues();
     for (const [at, { statement, value, variable }] of this.#listOwnValues().entries())
-      if (!areAlike(value, theirs[at]?.value, varied === 'clock'))
+      if (!areAlike(value, theirs[at]?.value, varied === 'clock', rules))
         throw createProbeError(`the top-level value ${variable.name}`, varied, statement.reads[varied]);
   }
 

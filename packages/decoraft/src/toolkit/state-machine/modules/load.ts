@@ -51,7 +51,7 @@ export function openProgram(released: ReleasedProgram) {
     isRare: true,
     run: (probe) => evaluate(released, new FirstEvaluation(probe)),
     areEqual(first, other, varied) {
-      first.evaluation.assertAlike(other.evaluation, varied);
+      first.evaluation.assertAlike(other.evaluation, varied, rules);
       return true;
     },
   });

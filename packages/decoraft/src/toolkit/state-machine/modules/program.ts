@@ -18,13 +18,7 @@
  * Logs depend on all behaviour in this folder: a change needs a new `RULES_VERSION`.
  */
 import { withoutTimeLimit } from '../../base/index.js';
-import {
-  createGlobals,
-  FIXED_HOST,
-  type GlobalChanges,
-  type GlobalProperty,
-  type Globals,
-} from '../realm/globals.js';
+import { createGlobals, type GlobalChanges, type GlobalProperty, type Globals } from '../realm/globals.js';
 import { Probe } from '../realm/probes.js';
 import { findScopeSlot, onFault, type Realm, runInContext } from '../realm/realm.js';
 import { createConsoleMethods } from './console.js';
@@ -71,9 +65,7 @@ export class Program implements Realm {
       write: (property, value) => (this.#findGlobal(property, true)!.value = value),
     };
     const isRepeating = (): boolean => findScopeSlot(this)?.first !== undefined;
-    // Even the console belongs to the rules: copying its arguments counts as a read, which changes the digest.
-    const replacements = rules > 1 ? { ...FIXED_HOST, console: createConsoleMethods(isRepeating) } : {};
-    this.globals = createGlobals(changes, replacements);
+    this.globals = createGlobals(rules, changes, createConsoleMethods(isRepeating));
   }
 
   /** Returns the same object for the module that declares a variable, and for all that import it. */

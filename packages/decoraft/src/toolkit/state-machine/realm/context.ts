@@ -18,7 +18,7 @@ export interface QueryCaller {
 
 export class CallContext implements ForbiddenScope {
   /** The `Realm` of the code's release. Missing for code that runs from its sources. */
-  readonly realm: object | undefined;
+  readonly realm: { readonly rules: number } | undefined;
   sources: Sources;
   /** Names the code in errors. No call may read the context variables of the process. */
   readonly where: string;
@@ -46,7 +46,7 @@ export class CallContext implements ForbiddenScope {
   /** The undo log whose proxies a command has. */
   log: { abort(): never } | undefined;
 
-  constructor(realm: object | undefined, sources: Sources, where: string) {
+  constructor(realm: CallContext['realm'], sources: Sources, where: string) {
     this.realm = realm;
     this.sources = sources;
     this.where = where;
@@ -63,6 +63,9 @@ export class CallContext implements ForbiddenScope {
 let current = /* @__PURE__ */ new CallContext(undefined, PROCESS_SOURCES, 'the process');
 
 export const getContext = (): CallContext => current;
+
+/** Returns the version of the rules of the running code. See `getRules`. */
+export const getRunningRules = (): number => current.realm?.rules ?? 1;
 
 export const getSources = (): Sources => current.sources;
 

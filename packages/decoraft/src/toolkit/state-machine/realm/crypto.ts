@@ -1,6 +1,7 @@
 /** The random functions of Web Crypto and of `node:crypto`, on the sources of the running call. */
 import { bytesToHex } from '@noble/ciphers/utils.js';
 import { getSources } from './context.js';
+import { now } from './dates.js';
 
 /** The limit of `randomInt` in Node.js. */
 const INTEGER_BYTES = 6;
@@ -22,6 +23,9 @@ export const NODE_CRYPTO = {
   randomFillSync,
   randomInt,
 };
+
+/** Replace those of {@link NODE_CRYPTO} from version 3 of the rules on. */
+export const LATER_CRYPTO = { randomUUIDv7, encapsulate: () => refuse('crypto.encapsulate()') };
 
 /** The errors of this file are `TypeError`s, so that a node reports them as bugs, with their lines. */
 function refuse(call: string): never {
@@ -50,9 +54,16 @@ function randomUUID(): string {
   return toUuid(fill(new Uint8Array(16)));
 }
 
-/** Sets the version and the variant in 16 random bytes (RFC 9562, §5.4), and formats them. */
-export function toUuid(bytes: Uint8Array): string {
-  bytes[6] = (bytes[6]! & 0x0f) | 0x40;
+/** The first six bytes are the time of the call (RFC 9562, §5.7). */
+function randomUUIDv7(): string {
+  const bytes = fill(Buffer.alloc(16));
+  bytes.writeUIntBE(now(), 0, 6);
+  return toUuid(bytes, 7);
+}
+
+/** Sets the version and the variant in 16 bytes (RFC 9562, §4), and formats them. */
+export function toUuid(bytes: Uint8Array, version = 4): string {
+  bytes[6] = (bytes[6]! & 0x0f) | (version << 4);
   bytes[8] = (bytes[8]! & 0x3f) | 0x80;
   return bytesToHex(bytes).replace(/^(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-');
 }

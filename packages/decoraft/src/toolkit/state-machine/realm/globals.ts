@@ -1,8 +1,9 @@
 /** The globals of one release, and its view of the modules of Node.js that have the same members. */
-import { NODE_CRYPTO, WEB_CRYPTO } from './crypto.js';
+import { LATER_CRYPTO, NODE_CRYPTO, WEB_CRYPTO } from './crypto.js';
 import { createDateConstructor, now } from './dates.js';
 import { createIntlServices } from './locale.js';
 import { getSources } from './context.js';
+import { NativeTemporal, NOW } from './temporal.js';
 
 type Members = Record<string, unknown>;
 
@@ -29,15 +30,34 @@ const ENUMERABLE_GLOBALS =
   /^(?:(?:set|clear)(?:Timeout|Interval|Immediate)|queueMicrotask|structuredClone|atob|btoa|fetch)$/;
 
 /** The members that replace those of the process, in addition to its clock and its random numbers. */
-export type Replacements = Partial<Record<'console' | 'os' | 'process', Members>>;
+type Replacements = Partial<Record<'console' | 'crypto' | 'os' | 'process' | 'Temporal' | 'util', Members>>;
 
-/** Packages such as cuid put these values into their IDs. */
-export const FIXED_HOST: Replacements = {
-  os: { hostname: () => 'localhost', networkInterfaces: () => ({}) },
-  process: { pid: 1, ppid: 0 },
-};
+function getReplacements(rules: number, console: Members): Replacements {
+  return {
+    ...(rules >= 2 && {
+      // Even the console belongs to the rules: copying its arguments counts as a read, which changes the digest.
+      console,
+      // Packages such as cuid put these values into their IDs.
+      os: { hostname: () => 'localhost', networkInterfaces: () => ({}) },
+      process: { pid: 1, ppid: 0 },
+    }),
+    ...(rules >= 3 && {
+      crypto: LATER_CRYPTO,
+      util: { styleText },
+      ...(NativeTemporal && { Temporal: { Now: copy(NativeTemporal.Now, NOW) } }),
+    }),
+  };
+}
 
-export function createGlobals(changes: GlobalChanges, replacements: Replacements): Globals {
+/** A release has no terminal, so a text only gets its colours with `validateStream: false`. */
+function styleText(format: never, text: string, options?: { readonly validateStream?: boolean }): string {
+  const styled = process.getBuiltinModule('node:util').styleText(format, text, { validateStream: false });
+  return options?.validateStream === false ? styled : text;
+}
+
+/** @param consoleMethods Replace the methods that print, from version 2 of the rules on. */
+export function createGlobals(rules: number, changes: GlobalChanges, consoleMethods: Members): Globals {
+  const replacements = getReplacements(rules, consoleMethods);
   const crypto = overlay(globalThis.crypto, WEB_CRYPTO);
   const performance = overlay(globalThis.performance, { now, timeOrigin: 0 });
   const processMembers = {
@@ -50,10 +70,11 @@ export function createGlobals(changes: GlobalChanges, replacements: Replacements
     getBuiltinModule: (name: string) => adaptModule(name, process.getBuiltinModule(name)),
   };
   const modules = new Map<string, Members | undefined>([
-    ['crypto', { ...NODE_CRYPTO, webcrypto: crypto }],
+    ['crypto', { ...NODE_CRYPTO, ...replacements.crypto, webcrypto: crypto }],
     ['os', replacements.os],
     ['perf_hooks', { performance }],
     ['process', processMembers],
+    ['util', replacements.util],
   ]);
 
   function adaptModule(specifier: string, original: unknown): unknown {
@@ -78,9 +99,9 @@ export function createGlobals(changes: GlobalChanges, replacements: Replacements
     globalThis: global,
     global,
     self: global,
-    // Only some engines have these two, which would show the locale and the clock of the process.
+    // `navigator` would show the locale of the process.
     navigator: undefined,
-    Temporal: undefined,
+    Temporal: replacements.Temporal && copy(NativeTemporal!, replacements.Temporal),
   };
   Object.assign(standard, variables);
   const names = new Proxy(global, {

@@ -3,7 +3,7 @@ import { NativeDate, now } from './dates.js';
 
 const LOCALE = 'en-US';
 
-type Method = (this: unknown, ...args: unknown[]) => unknown;
+export type Method = (this: unknown, ...args: unknown[]) => unknown;
 type Service = new (locales: unknown, options: unknown) => object;
 
 /** The engine would also use the locale of the process if it supports none of the given ones. */
@@ -17,14 +17,18 @@ function withDefaultZone(options: unknown = {}): unknown {
   return Object.create(Object(options), { timeZone: { value: 'UTC' } });
 }
 
-/** Returns replacements for methods whose parameters are the locales and the options. */
+/** Returns a replacement for a method whose parameters are the locales and the options. */
+export function localizeMethod(native: Method, hasZone: boolean): Method {
+  return function (locales, options) {
+    return native.call(this, withDefaultLocale(locales), hasZone ? withDefaultZone(options) : options);
+  };
+}
+
 export function createLocaleMethods(prototype: object, names: readonly string[]): Record<string, Method> {
   const hasZone = prototype === NativeDate.prototype;
-  const wrap = (native: Method): Method =>
-    function (locales, options) {
-      return native.call(this, withDefaultLocale(locales), hasZone ? withDefaultZone(options) : options);
-    };
-  return Object.fromEntries(names.map((name) => [name, wrap(Reflect.get(prototype, name))]));
+  return Object.fromEntries(
+    names.map((name) => [name, localizeMethod(Reflect.get(prototype, name), hasZone)]),
+  );
 }
 
 export function createLocaleCompare(): Method {

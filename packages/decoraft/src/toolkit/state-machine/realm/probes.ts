@@ -17,6 +17,7 @@ import { bytesToKey, getBytes, getDataKind, isSecret, readSecret, rethrowFault }
 import { NativeDate } from './dates.js';
 import { FirstRun } from './second-run.js';
 import { KeyStream, type SlotLender, type Sources } from './sources.js';
+import { findTemporalClass } from './temporal.js';
 
 export type ProbedInput = 'clock' | 'random';
 
@@ -179,8 +180,9 @@ export function createProbeError(where: string, varied: ProbedInput, read: Error
  * Whether two values have the same data. All functions count as equal, and no getter runs.
  *
  * @param opensInstances Whether to compare the properties of the instances of classes.
+ * @param rules From version 3 on, values of `Temporal` are compared too. Releases with earlier rules must still load.
  */
-export function areAlike(one: unknown, other: unknown, opensInstances = true): boolean {
+export function areAlike(one: unknown, other: unknown, opensInstances = true, rules = 1): boolean {
   const pairs = [[one, other]];
   const seen = new Set<object>();
   // The list grows during the loop. Recursion could overflow the stack.
@@ -191,6 +193,8 @@ export function areAlike(one: unknown, other: unknown, opensInstances = true): b
     if (typeof ours !== 'object' || ours === null || theirs === null) return false;
     if (seen.has(ours) || !(opensInstances || getDataKind(ours))) continue;
     seen.add(ours);
+    if (rules >= 3 && findTemporalClass(ours) && JSON.stringify(ours) !== JSON.stringify(theirs))
+      return false;
     const ourParts = listParts(ours);
     const theirParts = listParts(theirs as object);
     if (ourParts.length !== theirParts.length) return false;

@@ -8,8 +8,8 @@
  *   They read the time and the random numbers of the running call, from `sources.ts`. Code without those
  *   gets `probes.ts`.
  * - Methods such as `getHours` and `localeCompare` belong to prototypes, which the whole process shares.
- *   `prototypes.ts` exchanges them for the duration of a call, for those of `dates.ts` and `locale.ts`. Calls are
- *   synchronous, so the rest of the program always finds its own methods. It also keeps `Buffer` from its shared pool.
+ *   `prototypes.ts` exchanges them for the duration of a call, for those of `dates.ts`, `locale.ts` and `temporal.ts`.
+ *   Calls are synchronous, so the rest of the program always finds its own methods. It also keeps `Buffer` from its shared pool.
  *
  * So each call of a release's code must go through {@link runInContext}, which also gives it fresh modules: see
  * `modules/program.ts`. Logs depend on all behaviour in this folder: a change needs a new `RULES_VERSION`.
@@ -49,11 +49,11 @@ export function findRealm(owner: object): Realm | undefined {
   return (type as { [REALM]?: Realm })[REALM];
 }
 
-/**
- * Whether a command of this class or instance fails if the state would not keep what it has computed. That holds from
- * version 2 of the rules on. Code that runs from its sources has version 1.
- */
-export const isExact = (owner: object): boolean => (findRealm(owner)?.rules ?? 1) >= 2;
+/** Returns the version of the rules of a class or an instance. Code that runs from its sources has version 1. */
+export const getRules = (owner: object): number => findRealm(owner)?.rules ?? 1;
+
+/** Whether a command of this class or instance fails if the state would not keep what it has computed. */
+export const isExact = (owner: object): boolean => getRules(owner) >= 2;
 
 export const findCurrentRealm = (): Realm | undefined => getContext().realm as Realm | undefined;
 

@@ -1,3 +1,4 @@
+import { getRunningRules } from '../../realm/context.js';
 import { ALL_KEYS, type Collection, insert, isReference } from '../object-graph.js';
 import { ACCESS } from '../read-trace.js';
 import { REMOVED } from '../value-digest.js';
@@ -231,14 +232,45 @@ const SHARED_METHODS: Methods<CollectionHandler> = {
   },
 };
 
+function setEntry(self: CollectionHandler, key: unknown, value: unknown): object {
+  const log = self.openLog();
+  return self.write(log, log.store(key), log.store(value, key));
+}
+
+function getOrInsertComputed(self: CollectionHandler, key: unknown, compute: unknown): unknown {
+  // Earlier rules run the command again on a copy of the state, which gives it another digest.
+  if (getRunningRules() < 3) return self.openLog().abort();
+  if (typeof compute !== 'function')
+    throw new TypeError(`getOrInsertComputed takes a function, got ${typeof compute}`);
+  // A Map stores -0 as 0.
+  if (!self.contains(key)) setEntry(self, key, compute(key === 0 ? 0 : key));
+  return self.read(key);
+}
+
+/** For each method that can skip the elements of a large Set, the one that has the same result with swapped operands. */
+const MIRRORED_METHODS: Readonly<Record<string, string>> = {
+  intersection: 'intersection',
+  isDisjointFrom: 'isDisjointFrom',
+  isSubsetOf: 'isSupersetOf',
+  isSupersetOf: 'isSubsetOf',
+};
+
+/** The native methods need a real Set as their receiver, but take a proxy as their argument. So one operand is copied. */
+function combineSets(self: CollectionHandler, name: string, other: unknown): unknown {
+  const own = self.proxy as Set<unknown>;
+  // Earlier rules always copy the receiver, which numbers its objects for the digest.
+  const mirrored = getRunningRules() >= 3 ? MIRRORED_METHODS[name] : undefined;
+  if (mirrored !== undefined && (other instanceof Set || other instanceof Map) && other.size < own.size)
+    return Reflect.apply(Reflect.get(Set.prototype, mirrored), new Set(other.keys()), [own]);
+  return Reflect.apply(Reflect.get(Set.prototype, name), new Set(own), [other]);
+}
+
 const MAP_METHODS = replaceMethods(CollectionHandler, Map.prototype, {
   ...SHARED_METHODS,
   get: (self, key) => self.read(key),
-  set(self, key, value) {
-    const log = self.openLog();
-    return self.write(log, log.store(key), log.store(value, key));
-  },
-  ...forNames<CollectionHandler>('getOrInsert getOrInsertComputed', () => (self) => self.openLog().abort()),
+  set: setEntry,
+  getOrInsert: (self, key, value) => getOrInsertComputed(self, key, () => value),
+  getOrInsertComputed,
 });
 
 const SET_METHODS = replaceMethods(CollectionHandler, Set.prototype, {
@@ -249,9 +281,6 @@ const SET_METHODS = replaceMethods(CollectionHandler, Set.prototype, {
   },
   ...forNames<CollectionHandler>(
     'difference intersection isDisjointFrom isSubsetOf isSupersetOf symmetricDifference union',
-    (name) => (self, other) => {
-      const copy = new Set(self.proxy as Set<unknown>);
-      return Reflect.apply(Reflect.get(copy, name) as Function, copy, [other]);
-    },
+    (name) => (self, other) => combineSets(self, name, other),
   ),
 });

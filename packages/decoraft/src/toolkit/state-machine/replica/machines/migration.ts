@@ -15,7 +15,7 @@ import { checkRows, convertRows, type MigrationStep, type NewRows, setInitialRow
 import { reportBug } from '../../fields/bugs.js';
 import { CallContext } from '../../realm/context.js';
 import { runProbed } from '../../realm/probes.js';
-import { findRealm, isExact, runInContext } from '../../realm/realm.js';
+import { findRealm, getRules, runInContext } from '../../realm/realm.js';
 import type { Sources } from '../../realm/sources.js';
 
 /** The encoded state of a machine or entity. */
@@ -162,7 +162,7 @@ function runStep(old: Fields, step: MigrationStep, key: string | undefined, sour
     key,
     new CallContext(findRealm(converter.instance), sources, where),
   );
-  return copyState(mergeResult(old, result, step, where), where, isExact(converter.instance)) as Fields;
+  return copyState(mergeResult(old, result, step, where), where, getRules(converter.instance)) as Fields;
 }
 
 function callMigrate(

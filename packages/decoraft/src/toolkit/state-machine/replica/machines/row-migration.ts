@@ -8,7 +8,7 @@ import type { RegisteredMachine } from './registration.js';
 import { reportBug } from '../../fields/bugs.js';
 import { isImmutable, isReference } from '../../fields/object-graph.js';
 import { runProbed } from '../../realm/probes.js';
-import { findRealm, isExact } from '../../realm/realm.js';
+import { findRealm, getRules } from '../../realm/realm.js';
 
 /** A migration with its classes. */
 export interface MigrationStep extends Migration {
@@ -56,7 +56,7 @@ function findConversion(
         return copyFrozen(
           callPure(realm, sources, where, () => findConverter()!(given, key)),
           where,
-          isExact(type!),
+          getRules(type!),
         );
       },
     });

@@ -49,7 +49,7 @@ export class OpenTable implements AnyTable {
 
   set(key: OrderedKey, value: unknown): void {
     const rows = this.#rows;
-    const row = encodeRow(rows.field, this.#encodeKey(key), value, rows.place, rows.isExact);
+    const row = encodeRow(rows.field, this.#encodeKey(key), value, rows.place, rows.rules);
     const stored = rows.toStoredRow(row);
     this.#admitWrite(stored.weight);
     rows.put(row.key, stored, rows.indexes.unique);

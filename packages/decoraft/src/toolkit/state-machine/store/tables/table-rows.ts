@@ -5,7 +5,7 @@ import type { TableField } from '../../api/table.js';
 import { findReachable, isNeverFrozen, isReference } from '../../fields/object-graph.js';
 import { type EncodedRow, encodeRow, getTable } from '../../fields/table-fields.js';
 import { getContext } from '../../realm/context.js';
-import { isExact } from '../../realm/realm.js';
+import { getRules } from '../../realm/realm.js';
 import {
   type Entries,
   NO_ENTRIES,
@@ -47,7 +47,7 @@ export class TableRows {
   /** Names the table in errors. */
   readonly place: string;
   readonly indexes: IndexSet;
-  readonly isExact: boolean;
+  readonly rules: number;
   readonly #staged: StagedTable | undefined;
   #last: { readonly prefix: RowKey; readonly key: RowKey; readonly rowKey: RowKey } | undefined;
 
@@ -58,7 +58,7 @@ export class TableRows {
     this.field = getTable(tables.machine.instance, name);
     this.place = `${tables.machine.name}.${name}`;
     this.indexes = getTableIndexes(tables.machine, name);
-    this.isExact = isExact(tables.machine.instance);
+    this.rules = getRules(tables.machine.instance);
     this.#staged = getStagedTables(tables.store).get(name);
   }
 
@@ -116,7 +116,7 @@ export class TableRows {
 
   /** Whether the changes of the values that the user's code receives are watched. A query within a command has none to lose. */
   get isWatched(): boolean {
-    return this.isExact && this.tables.isWritable && !getContext().reader;
+    return this.rules >= 2 && this.tables.isWritable && !getContext().reader;
   }
 
   /** Like {@link readValue}, for a value that the user's code receives. */
