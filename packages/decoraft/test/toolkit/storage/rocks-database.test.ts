@@ -1,4 +1,6 @@
 import { deepStrictEqual } from 'node:assert';
+import { globSync, readFileSync } from 'node:fs';
+import { extname } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { nodeDisk, RowDirectory } from '../../../src/toolkit/storage/index.js';
 import { createDirectory } from '../rows/support.js';
@@ -79,6 +81,41 @@ it('values of any size outlast later reads, and a checkpoint lacks the writes af
     rows.map(([key]) => [key, saved.get(key)]),
     rows,
   );
+});
+
+it('large values go to blob files, and a rewrite removes the bytes of deleted ones', async () => {
+  const logger = { log: vi.fn<() => void>() };
+  const folder = await createDirectory();
+  const directory = new RowDirectory({ disk: nodeDisk, directory: folder, logger });
+  const database = (await directory.loadEngine())();
+  onTestFinished(async () => {
+    database.close();
+    await directory.close();
+  });
+  const findFileTypes = (text: string): readonly string[] =>
+    globSync(`${folder}/**/live-*/*`)
+      .filter((path) => readFileSync(path).includes(text))
+      .map((path) => extname(path));
+  database.write([
+    ['a', Buffer.from('a small row')],
+    ['b', Buffer.from('a deleted row'.padEnd(4_000))],
+    ['c', Buffer.from('a kept row'.padEnd(4_000))],
+  ]);
+  await database.checkpoint!(1, () => {});
+  expect(['a small row', 'a deleted row', 'a kept row'].map(findFileTypes)).toEqual([
+    ['.sst'],
+    ['.blob'],
+    ['.blob'],
+  ]);
+
+  database.write([['b', undefined]]);
+  await database.rewrite!({ bytes: 0, timeMs: 1, pause: async () => {} });
+  await database.checkpoint!(1, () => {});
+  expect(['a small row', 'a deleted row', 'a kept row'].map(findFileTypes)).toEqual([
+    ['.sst'],
+    [],
+    ['.blob'],
+  ]);
 });
 
 it.each([400, 2_500, 3_600])('a scan of keys with %d bytes obeys bounds of any length', async (length) => {

@@ -45,6 +45,8 @@ const OPTIONS = {
   compression: 'none',
   // The operating system caches the files. A second cache makes each miss allocate, insert and evict a block.
   noBlockCache: true,
+  // Larger values go to blob files, which most compactions do not copy. That halves the bytes written for them.
+  minBlobSize: 2_048,
   encoding: 'binary',
   keyEncoder: {
     writeKey: (key: string, target: Buffer, start: number) => start + target.write(key, start, 'latin1'),
