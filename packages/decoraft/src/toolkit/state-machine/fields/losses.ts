@@ -163,16 +163,13 @@ export const describeUnusualField = (key: string | symbol): Fault =>
 
 /** Whether two of these objects are binary data with a byte in common. Their copies would no longer change together. */
 export function haveOverlap(objects: Iterable<object>): boolean {
-  let viewsByBuffer: Map<ArrayBufferLike, Uint8Array[]> | undefined;
+  const all: Uint8Array[] = [];
   for (const object of objects) {
     const view = ArrayBuffer.isView(object) || object instanceof ArrayBuffer ? getBytes(object) : undefined;
-    if (!view?.length) continue;
-    viewsByBuffer ??= new Map();
-    const views = viewsByBuffer.get(view.buffer) ?? [];
-    viewsByBuffer.set(view.buffer, views);
-    views.push(view);
+    if (view?.length) all.push(view);
   }
-  for (const views of viewsByBuffer?.values() ?? []) {
+  if (all.length < 2) return false;
+  for (const views of Map.groupBy(all, ({ buffer }) => buffer).values()) {
     let end = 0;
     for (const { byteOffset, length } of views.toSorted((one, other) => one.byteOffset - other.byteOffset)) {
       if (byteOffset < end) return true;
