@@ -4,6 +4,7 @@ import { expect, it } from 'vitest';
 interface Manifest {
   readonly name: string;
   readonly version?: string;
+  readonly files?: readonly string[];
   readonly exports?: object;
   readonly sideEffects?: unknown;
   readonly dependencies?: Readonly<Record<string, string>>;
@@ -35,6 +36,11 @@ it.each(parts)('the root links %s, and has its dependencies', (folder) => {
   const manifest = readManifest(folder);
   expect(root.dependencies?.[manifest.name]).toBe(manifest.name === root.name ? undefined : `file:${folder}`);
   expect(Object.keys(manifest).filter((key) => /dependencies|scripts/i.test(key))).toEqual([]);
+});
+
+// npm 12 makes a rule of each file that a pattern matches, and tests each file against all rules. That takes minutes.
+it('the files of the package are listed by folder', () => {
+  expect(root.files?.filter((pattern) => pattern.includes('**'))).toEqual([]);
 });
 
 // With another version, npm would look for the package in the registry instead of the workspace.
