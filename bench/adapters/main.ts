@@ -63,7 +63,7 @@ await measure(`${NAMESPACES} new namespaces on three servers`, 1, NAMESPACES, as
 client.close();
 await Promise.all(servers.map((server) => server.close()));
 
-const keyv = new Keyv({ store: new KeyvStore(clusters[0]!, 'cache'), throwOnErrors: true });
+const keyv = new Keyv({ store: new KeyvStore(clusters[0]!, 'cache') });
 await measure('one set', 500, 1, () => keyv.set('0', VALUE));
 await measure('one get', 500, 1, () => keyv.get('0'));
 const keys = Array.from({ length: KEYS }, (_, index) => String(index));

@@ -1,4 +1,4 @@
-/** `npm run stacks -- keyv` runs Keyv's own test suite and cache-manager. */
+/** `npm run stacks -- keyv` runs Keyv's own test suite and cache-manager, which need Keyv 5. */
 import { ReplicatedMap } from '@decoraft/collections';
 import { ReplicatedMapClient } from '@decoraft/collections/client';
 import { KeyvStore } from '@decoraft/collections/keyv';
@@ -19,7 +19,7 @@ beforeEach(async () => {
 afterEach(() => cluster.close());
 
 const createKeyv = (options: KeyvOptions = {}, client = connection): Keyv =>
-  new Keyv({ store: new KeyvStore(client, 'cache'), throwOnErrors: true, ...options });
+  new Keyv({ store: new KeyvStore(client, 'cache'), ...options });
 
 async function listKeys(keyv: Keyv): Promise<unknown[]> {
   const keys: unknown[] = [];
@@ -41,9 +41,9 @@ it('the cluster removes expired entries that are never read', async () => {
   const ttls = [1_000, 0, Infinity, -1, undefined];
   await cluster.during(Promise.all(ttls.map((ttl) => keyv.set(String(ttl), 1, ttl))));
   const map = new ReplicatedMapClient(connection, 'cache');
-  expect(await cluster.during(map.size())).toBe(4);
+  expect(await cluster.during(map.size())).toBe(3);
   await cluster.pass(2_000);
-  expect(await cluster.during(listKeys(keyv))).toEqual(['0', 'Infinity', 'undefined']);
+  expect(await cluster.during(listKeys(keyv))).toEqual(['Infinity', 'undefined']);
 });
 
 it(
@@ -59,7 +59,9 @@ it(
       undefined,
     ]);
     expect(await cluster.during(listKeys(keyv))).toEqual(keys);
-    expect(await cluster.during(keyv.deleteMany(keys.slice(1_300)))).toBe(true);
+    expect(await cluster.during(keyv.deleteMany(keys.slice(1_300)))).toEqual(
+      keys.slice(1_300).map(() => true),
+    );
     expect(await cluster.during(keyv.hasMany(keys))).toEqual(keys.map((_, index) => index < 1_300));
     await cluster.during(keyv.clear());
     expect(await cluster.during(listKeys(keyv))).toEqual([]);
