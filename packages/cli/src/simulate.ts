@@ -275,7 +275,7 @@ function needsTsx(path: string, error: unknown): boolean {
   if (!isRecord(error)) return false;
   const { code, url } = error;
   if (code !== 'ERR_MODULE_NOT_FOUND' || typeof url !== 'string') return TYPESCRIPT_ERRORS.has(code);
-  // Since 22.18, Node strips types itself, but does not find `a.ts` for an import of `a.js`.
+  // Node strips types itself, but does not find `a.ts` for an import of `a.js`.
   return existsSync(new URL(url.replace(/js$/, 'ts')));
 }
 

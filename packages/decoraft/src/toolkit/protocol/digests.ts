@@ -20,7 +20,7 @@ export function readFirstRun(reader: ByteReader): FirstRun {
   return { digest: reader.u32(), engine: reader.u32() };
 }
 
-/** Converts a version such as `20.19.5` to one byte for each of its numbers. */
+/** Converts a version such as `26.15.1` to one byte for each of its numbers. */
 export function encodeEngine(version: string): number {
   return version.split('.', 3).reduce((engine, part) => (engine << 8) | (Number.parseInt(part) & 0xff), 0);
 }
@@ -49,7 +49,7 @@ export interface CallsDiffered {
   readonly index: number;
   /** The methods that these entries have called, as `machine.method`; at most ten. */
   readonly methods: readonly string[];
-  /** The version of Node.js, such as `20.19.5`, on the leader that has reported the first run. */
+  /** The version of Node.js, such as `26.15.1`, on the leader that has reported the first run. */
   readonly firstEngine: string;
   /** The same for this node. */
   readonly engine: string;
