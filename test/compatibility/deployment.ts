@@ -1,3 +1,4 @@
+import { createToken } from 'decoraft/server';
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
@@ -74,4 +75,16 @@ export class Deployment {
   async kill(): Promise<void> {
     await Promise.all(this.nodes.map((node) => node.kill()));
   }
+}
+
+/** Returns the active version of the semantics in each group of a node. */
+export async function listSemantics({ address }: NodeProcess): Promise<number[]> {
+  const token = await createToken({ secret: SECRET, id: 'test', roles: ['decoraft:admin'] });
+  const response = await fetch(`http://${address}/metrics`, {
+    headers: { authorization: `Bearer ${token}` },
+  });
+  const lines = (await response.text()).matchAll(
+    /^decoraft_machine_version.*"decoraft.semantics".* (\d+)$/gm,
+  );
+  return Array.from(lines, ([, version]) => Number(version));
 }

@@ -1,5 +1,5 @@
 import { getNewestSemantics } from 'decoraft/internal/state-machine';
-import { ClusterAdmin, createToken } from 'decoraft/server';
+import { ClusterAdmin } from 'decoraft/server';
 import { spawn } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -8,12 +8,15 @@ import { createInterface } from 'node:readline';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import type { NodeProcess } from '../support/node-process.js';
 import { getBuild } from './build.js';
-import { Deployment, GROUPS } from './deployment.js';
+import { Deployment, GROUPS, listSemantics } from './deployment.js';
 import { listEntryShapes } from './entries.js';
 import { LIMIT_MS, Project, SECRET } from './project.js';
 import { getRecording, RELEASED, ROOT } from './released.js';
 
-describe.each(RELEASED)('the build of $version', { timeout: 2 * LIMIT_MS }, ({ commit, version }) => {
+// Nodes and clients only mix with those of the previous release.
+const { commit, version } = RELEASED.at(-1)!;
+
+describe(`the build of ${version}`, { timeout: 2 * LIMIT_MS }, () => {
   let scratch: string;
   let old: Project;
   let today: Project;
@@ -32,12 +35,7 @@ describe.each(RELEASED)('the build of $version', { timeout: 2 * LIMIT_MS }, ({ c
     const deployment = await Deployment.create(join(scratch, 'founded'));
     onTestFinished(() => deployment.kill());
     await deployment.start(today);
-    await deployment.runStep(old, 'write', { first: {} }, { only: ['entities', 'indexes'] });
-    // Its consumers would see positions that go back.
-    if (version === '1.0.0-rc.5')
-      await expect(deployment.runStep(old, 'write', { first: {} }, { only: ['positions'] })).rejects.toThrow(
-        'upgrade Decoraft in the consumer',
-      );
+    await deployment.runStep(old, 'write', { first: {} }, { only: ['entities', 'indexes', 'positions'] });
   });
 
   it('has nodes and clients that work through a rolling upgrade, and through the way back', async () => {
@@ -118,16 +116,4 @@ async function moveLeaders({ nodes }: Deployment, leaders: readonly NodeProcess[
     // The node may still be catching up.
     await expect.poll(() => admin.transferLeadership(leaders[at]!.id)).toBeUndefined();
   }
-}
-
-/** Returns the active version of the semantics in each group of a node. */
-async function listSemantics({ address }: NodeProcess): Promise<number[]> {
-  const token = await createToken({ secret: SECRET, id: 'test', roles: ['decoraft:admin'] });
-  const response = await fetch(`http://${address}/metrics`, {
-    headers: { authorization: `Bearer ${token}` },
-  });
-  const lines = (await response.text()).matchAll(
-    /^decoraft_machine_version.*"decoraft.semantics".* (\d+)$/gm,
-  );
-  return Array.from(lines, ([, version]) => Number(version));
 }

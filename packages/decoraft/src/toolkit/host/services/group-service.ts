@@ -14,6 +14,7 @@ import { DiskStatus } from '../duties/disk-status.js';
 import { InitialLimitsProposer } from '../duties/initial-limits.js';
 import { MachineUpgradeCoordinator, type PendingUpgrade } from '../duties/machine-versions.js';
 import { completeMemberChanges, locateMembers } from '../duties/member-upkeep.js';
+import { OutdatedPeerCheck } from '../duties/outdated-peers.js';
 import { handleMemberStatus, isNotified, RemovalCheck } from '../duties/removal.js';
 import { Rollbacks } from '../duties/rollbacks.js';
 import { SessionKeeper } from '../duties/session-keeper.js';
@@ -131,6 +132,8 @@ export class GroupService implements Service {
       locateMembers,
       removal,
     );
+    // The group that places the others has all nodes as members, so one check per node suffices.
+    if (!host.findHosts) duties.add(new OutdatedPeerCheck({ service, settings, ports }));
     ports.waits.watch(() => (host.servingNode ? duties.waits(host.servingNode) : []));
     this.methods = addReadDetour(host, service, [
       ...this.messages.methods,
