@@ -45,6 +45,9 @@ import type { GroupMachines } from './machines.js';
 import { ReadAhead } from './read-ahead.js';
 import { type Comparison, RecordedHashes } from './recorded-hashes.js';
 
+/** No version of Decoraft after 1.0.0-rc.6 runs on an earlier Node.js. */
+const MIN_NODE_MAJOR = 26;
+
 export interface ReplayOptions extends GroupMachines, Pick<ReplicaOptions, 'cache'> {
   readonly features: readonly FeatureClass[];
   readonly chain: Chain;
@@ -304,10 +307,14 @@ export class Replay {
     const { group, starts } = this.#options.chain;
     const next = starts.find(({ index }) => index >= difference.index);
     const later = next ? `, or from the snapshot at entry ${next.index} on` : '';
+    const { firstEngine } = difference;
+    const remedy =
+      Number.parseInt(firstEngine) < MIN_NODE_MAJOR
+        ? `restore the backup with Decoraft 1.0.0-rc.6 and Node.js ${firstEngine}; this version opens the restored directory`
+        : 'use the build, the version of Node.js and the environment of the cluster';
     throw new DecoraftError(
       'SchemaMismatch',
-      `this process does not reproduce group ${group}: ${describeDifferingCalls(difference)}; ` +
-        `use the build, the version of Node.js and the environment of the cluster. ` +
+      `this process does not reproduce group ${group}: ${describeDifferingCalls(difference)}; ${remedy}. ` +
         `If its nodes have diverged there too, select a state before entry ${difference.firstIndex}${later}`,
       { data: difference },
     );
