@@ -31,7 +31,7 @@ export const DRILLS = {
   release: ['a release of Decoraft in a temporary clone', `${NODE_TEST} test/rigs/release/main.mjs`],
   site: ['the documentation in Chromium', `npm run docs:build && ${NODE_TEST} site/site.test.mjs`],
   starter: [
-    "rc.5's starter under load, to six nodes and two parts",
+    "the previous release's starter under load, to six nodes and two parts",
     `${TSX} test/rigs/drills/starter/main.ts`,
   ],
   transfers: ['messages through splits, kills and a restore', `${TSX} test/rigs/drills/transfers.ts`],

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { LIMIT_MS } from '../../../compatibility/project.js';
 
-export type Edit = readonly [file: string, before: string, after: string];
+type Edit = readonly [file: string, before: string, after: string];
 
 const COMMAND = 'node_modules/decoraft/dist/entries/bin.js';
 /** This repository lacks the plugin, which only the development server needs. */
@@ -30,10 +30,10 @@ export class Build {
   }
 
   /** Continues the project in another folder, because nodes may still run this build. */
-  upgrade(folder: string, clone: string, edits: readonly Edit[]): Promise<Build> {
+  upgrade(folder: string, clone: string): Promise<Build> {
     cpSync(this.folder, folder, { recursive: true });
     for (const name of ['node_modules', 'dist']) rmSync(join(folder, name), { recursive: true });
-    return new Build(folder).#build(clone, edits);
+    return new Build(folder).#build(clone, []);
   }
 
   path(file: string): string {

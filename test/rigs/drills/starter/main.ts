@@ -1,12 +1,10 @@
 /**
- * `npm run drill -- starter [--teams 50] [--rate 4] [--at-once]`: takes the production build of the React starter of
- * 1.0.0-rc.5 from three nodes to six nodes and two parts, by deployments alone. Meanwhile open pages of that version
- * make `--rate` edits a second and watch each team, and a guest joins and leaves. No call may fail, and each live list
- * must end right. Then the drill erases a user, and restores the backup.
- *
- * With `--at-once`, one deployment brings both today's packages and the partitions.
+ * `npm run drill -- starter [--teams 50] [--rate 4]`: takes the production build of the React starter of the previous
+ * release from three nodes to today's packages, six nodes and two parts, by deployments alone. Meanwhile open pages of
+ * that release make `--rate` edits a second and watch each team, and a guest joins and leaves. No call may fail, and
+ * each live list must end right. Then the drill erases a user, and restores the backup.
  */
-import { deepStrictEqual, match, ok, rejects } from 'node:assert';
+import { deepStrictEqual, match, ok } from 'node:assert';
 import { randomInt } from 'node:crypto';
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -16,25 +14,13 @@ import { parseArgs } from 'node:util';
 import { getBuild } from '../../../compatibility/build.js';
 import { RELEASED, ROOT } from '../../../compatibility/released.js';
 import { until } from '../../../support/node-process.js';
-import { Build, type Edit } from './build.js';
+import { Build } from './build.js';
 import { Dump } from './dump.js';
 import { Journal } from './journal.js';
 import { Site } from './site.js';
 import { Team } from './team.js';
 import { loadPageCode, type Page, User } from './user.js';
 
-/** The only edits that the application needs for a split. */
-const PARTITIONS: readonly Edit[] = [
-  ['src/task.machine.ts', "'@decoraft/better-auth'", "'@decoraft/better-auth/teams'"],
-  ['src/task.machine.ts', "'tasks';", "'tasks';\n  static readonly partitioned = true;"],
-  ['src/team.machine.ts', "'@decoraft/better-auth'", "'@decoraft/better-auth/teams'"],
-  ['src/team.machine.ts', "'teams';", "'teams';\n  static readonly partitioned = true;"],
-  ['src/team.machine.ts', 'getUser, ', ''],
-  ['src/team.machine.ts', '{ id, userId, roles }', '{ id, name, roles }'],
-  ['src/team.machine.ts', "name: getUser(userId)?.name ?? 'Deleted user'", 'name'],
-  ['src/profile.machine.ts', "'profiles';", "'profiles';\n  static readonly partitioned = 'root';"],
-  ['src/node.ts', '  services,', '  services,\n  placement: {},'],
-];
 const FIRST_IDS = ['a', 'b', 'c'];
 const FURTHER_IDS = ['d', 'e', 'f'];
 /** An owner also edits as many teams, and the starter lets her create none once she is in 20. */
@@ -47,7 +33,6 @@ const { values } = parseArgs({
   options: {
     teams: { type: 'string', default: '50' },
     rate: { type: 'string', default: '4' },
-    'at-once': { type: 'boolean' },
   },
 });
 const teamCount = Number(values.teams);
@@ -60,37 +45,33 @@ const folder = mkdtempSync(join(tmpdir(), 'decoraft-drill-'));
 console.log(`After a failure, the logs stay in ${folder}.`);
 const journal = new Journal();
 
-const { old, partitioned, unchanged } = await journal.step('Release and build', createBuilds);
+const previous = RELEASED.at(-1)!;
+const { old, today } = await journal.step('Release and build', createBuilds);
 const oldPage = await loadPageCode(old);
 const site = await Site.create(folder);
-const { guest, leaver, teams } = await journal.step(`Start rc.5 with ${teamCount} teams`, createTeams);
+const { guest, leaver, teams } = await journal.step(
+  `Start ${previous.version} with ${teamCount} teams`,
+  createTeams,
+);
 
 let isWorking = true;
 const editors = await openEditors();
 const work = Promise.all([receiveGuests(), ...teams.map(keepEditing)]);
-await journal.step('Work on rc.5', () => pause(STEADY_MS));
-if (unchanged) {
-  await journal.step("Deploy today's packages", () => deploy(unchanged));
-  await journal.step('Try to split too early', () => expectRefusal(unchanged));
-}
-await journal.step(`Deploy ${unchanged ? '' : "today's packages and "}the partitions`, () =>
-  deploy(partitioned),
-);
+await journal.step(`Work on ${previous.version}`, () => pause(STEADY_MS));
+await journal.step("Deploy today's packages", deploy);
 await journal.step('Grow to six nodes', grow);
 await journal.step('Split', async () => {
-  const output = await operate(partitioned, 'group', 'split', 'tasks', '--timeout', String(LIMIT_MS / 1_000));
+  const output = await operate('group', 'split', 'tasks', '--timeout', String(LIMIT_MS / 1_000));
   match(output, /main--2 holds 50 %.*\nmain--3 holds 50 %/);
-  console.log(await untilStatus(partitioned, 'Healthy'));
+  console.log(await untilStatus('Healthy'));
   await pause(STEADY_MS);
 });
-reportProfiles();
 await journal.step('Reconnect all pages', async () => {
   site.dropSockets();
   await pause(STEADY_MS);
   isWorking = false;
   await work;
 });
-reportProfiles();
 await journal.step('Check the pages and the data', checkAll);
 const beforeErasure = new Date().toISOString();
 await journal.step('Erase a user', erase);
@@ -107,11 +88,9 @@ console.log(
 process.on('exit', () => rmSync(folder, { recursive: true }));
 process.exit(0);
 
-async function createBuilds(): Promise<{ old: Build; unchanged: Build | undefined; partitioned: Build }> {
-  const first = await Build.create(join(folder, 'tasks-app'), await getBuild(RELEASED[0]!.commit));
-  const second = values['at-once'] ? undefined : await first.upgrade(join(folder, 'unchanged'), ROOT, []);
-  const third = await (second ?? first).upgrade(join(folder, 'partitioned'), ROOT, PARTITIONS);
-  return { old: first, unchanged: second, partitioned: third };
+async function createBuilds(): Promise<{ old: Build; today: Build }> {
+  const first = await Build.create(join(folder, 'tasks-app'), await getBuild(previous.commit));
+  return { old: first, today: await first.upgrade(join(folder, 'today'), ROOT) };
 }
 
 /** Each team has an owner, the next owner as its editor, and the user who will be erased. */
@@ -160,17 +139,17 @@ async function repeat(kind: string, getPauseMs: () => number, action: () => Prom
   }
 }
 
-function operate(build: Build, ...args: string[]): Promise<string> {
-  return build.decoraft(...args, '--addresses', site.nodes.map(({ address }) => address).join());
+function operate(...args: string[]): Promise<string> {
+  return today.decoraft(...args, '--addresses', site.nodes.map(({ address }) => address).join());
 }
 
 /** Waits until `decoraft status` exits with 0 and prints a text. Returns its output. */
-async function untilStatus(build: Build, text: string): Promise<string> {
+async function untilStatus(text: string): Promise<string> {
   let output = '';
   const isShown = async (): Promise<boolean> => {
     await pause(1_000);
     try {
-      output = await operate(build, 'status');
+      output = await operate('status');
       return output.includes(text);
     } catch (error) {
       output = String(error);
@@ -183,45 +162,26 @@ async function untilStatus(build: Build, text: string): Promise<string> {
   return output;
 }
 
-async function deploy(build: Build): Promise<void> {
-  await site.deploy(FIRST_IDS, build);
-  await untilStatus(build, `tasks-app runs release ${build.release}:`);
-}
-
-async function expectRefusal(build: Build): Promise<void> {
-  await rejects(operate(build, 'group', 'split', 'tasks'), ({ message }: Error) => {
-    console.log(message.trim());
-    match(message, /Start all nodes with the option .*placement/);
-    return true;
-  });
+async function deploy(): Promise<void> {
+  await site.deploy(FIRST_IDS, today);
+  await untilStatus(`tasks-app runs release ${today.release}:`);
 }
 
 async function grow(): Promise<void> {
   await site.add(FURTHER_IDS);
-  for (const id of FURTHER_IDS) await site.start(id, partitioned);
+  for (const id of FURTHER_IDS) await site.start(id, today);
   // The first nodes need the longer list of peers too.
-  await site.deploy(FIRST_IDS, partitioned);
-  await untilStatus(partitioned, 'Healthy');
-}
-
-/** A client of rc.5 sends the key of a profile to a part, so this query is not required to survive. */
-function reportProfiles(): void {
-  const states = teams
-    .map(({ profile }) => profile.getSnapshot())
-    .map(({ error, status }) => error?.message ?? status);
-  for (const state of new Set(states))
-    console.log(
-      `  profiles.teams on ${states.filter((each) => each === state).length} pages of rc.5: ${state}`,
-    );
+  await site.deploy(FIRST_IDS, today);
+  await untilStatus('Healthy');
 }
 
 async function checkAll(): Promise<void> {
   for (const team of teams) await team.checkPage();
-  (await Dump.take(site, partitioned)).check(teams);
+  (await Dump.take(site, today)).check(teams);
 
   // A reload brings today's client.
   const { id, members } = teams[0]!;
-  const { app } = await members[0]!.openPage(await loadPageCode(partitioned));
+  const { app } = await members[0]!.openPage(await loadPageCode(today));
   await app.teams.get(id).isShared();
   const profile = app.profiles.get(members[0]!.id).live.teams();
   profile.subscribe(() => undefined);
@@ -230,13 +190,13 @@ async function checkAll(): Promise<void> {
 
 async function erase(): Promise<void> {
   for (const team of teams) team.members = team.members.filter((user) => user !== leaver);
-  await operate(partitioned, 'erase', '--principal', leaver.id, '--force');
+  await operate('erase', '--principal', leaver.id, '--force');
   for (const team of teams) await team.checkPage();
   await checkErased(site);
 }
 
 async function checkErased(running: Site): Promise<void> {
-  const dump = await Dump.take(running, partitioned);
+  const dump = await Dump.take(running, today);
   dump.check(teams);
   deepStrictEqual(dump.search(leaver), []);
 }
@@ -249,8 +209,8 @@ async function restore(name: string, ...options: string[]): Promise<void> {
   const { address, dataDir, id } = restored.nodes[0]!;
   const target = ['--replace', '--to', dataDir, '--id', id, '--address', address];
   const source = [join(folder, 'backup'), '--app', 'dist/node.js', ...options];
-  console.log(await partitioned.decoraft('backup', 'restore', ...source, ...target));
-  await restored.start(id, partitioned);
+  console.log(await today.decoraft('backup', 'restore', ...source, ...target));
+  await restored.start(id, today);
   await checkErased(restored);
   await restored.stop();
 }

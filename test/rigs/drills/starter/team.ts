@@ -17,11 +17,10 @@ export class Team {
   members: readonly User[];
   /** The acknowledged tasks, the newest first. */
   tasks: readonly TaskRow[] = [];
-  /** The live query of the owner's teams. */
-  readonly profile: LiveQuery<{ id: string }[]>;
   readonly #journal: Journal;
   readonly #shownTasks: LiveQuery<{ items: TaskRow[] }>;
   readonly #shownMembers: LiveQuery<{ name: string }[]>;
+  readonly #shownTeams: LiveQuery<{ id: string }[]>;
   readonly #subscriptions: readonly (() => void)[];
   #edits = 0;
 
@@ -29,17 +28,12 @@ export class Team {
     this.id = id;
     this.members = members;
     this.#journal = journal;
-    this.profile = app.profiles.get(members[0]!.id).live.teams();
+    this.#shownTeams = app.profiles.get(members[0]!.id).live.teams();
     this.#shownTasks = app.teams.get(id).live.tasks('all', PAGE);
     this.#shownMembers = app.teams.get(id).live.members();
-    this.profile.subscribe(() => undefined);
-    this.#subscriptions = [this.#shownTasks, this.#shownMembers].map((query) =>
+    this.#subscriptions = [this.#shownTasks, this.#shownMembers, this.#shownTeams].map((query) =>
       query.subscribe(({ error }) => error && journal.fail('live list', error)),
     );
-    // A release that starts before the copies would show a list that lacks members.
-    this.#shownMembers.subscribe(({ value }) => {
-      if (value && value.length < this.members.length) journal.fail('live list', 'it lacks members');
-    });
   }
 
   static async create(members: readonly User[], code: PageCode, journal: Journal): Promise<Team> {
