@@ -139,15 +139,6 @@ describe('the files of a cluster', { timeout: 60_000 }, () => {
     expect(exitCode).toBe(1);
   });
 
-  it('are reported as unknown by an empty node whose peer cannot share them', async () => {
-    peers = await freePeers(['a', 'b']);
-    const startingA = start('a');
-    shared = { services: {} };
-    await Promise.all([startingA, start('b')]);
-    await untilReady('a');
-    expect(listProblems('a')).toEqual([expect.stringContaining(`cannot copy from ${peers['b']}`)]);
-  });
-
   it('are replaced if a copy is cut while its node runs', async () => {
     await startCluster('a', 'b');
     const hash = await send();

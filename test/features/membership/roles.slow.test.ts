@@ -1,7 +1,6 @@
 import { Counter, Elections, Locks } from '@decoraft/collections';
 import { LeaderElection, Lock } from '@decoraft/collections/client';
 import { type Cluster, type DecoraftError } from 'decoraft/client';
-import { type Semantics, SEMANTICS_VERSIONS } from 'decoraft/internal/state-machine';
 import { Member, MEMBER_REGISTRY_NAME, MemberRegistryClient, Observer } from 'decoraft/membership';
 import { ClusterAdmin, createToken, restoreBackup, ShardWeights, takeBackup } from 'decoraft/server';
 import { ShardRing, ShardWeightsClient } from 'decoraft/sharding';
@@ -188,15 +187,6 @@ it('a member is refused while a release is active that would not check its ID', 
   await expect(registry.join({ ...REQUEST, id: 'ada' })).rejects.toThrow(
     'machine membership has not switched to a release that has the role decoraft:member',
   );
-});
-
-it('a member appends nothing to the log of a group that older nodes may share', async () => {
-  const versions = SEMANTICS_VERSIONS as Semantics[];
-  const later = versions.splice(1);
-  onTestFinished(() => void versions.push(...later));
-  const cluster = await startOne({ machines: { locks: new Locks() }, roles: { locks: ['agent'] } });
-  const { client } = await signIn(cluster, 'eve', MEMBER, 'agent');
-  await expect(new Lock(client, 'locks', 'printer').acquire()).rejects.toThrow('group main has not switched');
 });
 
 it.each(['restored', 'created again'])('a member returns to a cluster that was %s', async (how) => {

@@ -364,8 +364,7 @@ export const IMPAIRMENTS: Readonly<Record<ProblemCode, Impairment>> = {
 
   'node-unchecked': {
     exitCode: 0,
-    onlyInStatus:
-      'Only a caller can lack the role. A node reports it only about a node of an earlier version.',
+    onlyInStatus: 'Only a caller can lack the role.',
     async induce() {
       const { cluster } = await Arena.start({});
       return { inspector: new Inspector(cluster, { token: 'ada' }), place: { node: 'a' } };

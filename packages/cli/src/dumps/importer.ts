@@ -145,7 +145,7 @@ export class Importer {
       });
       return counts.unchanged !== undefined;
     } catch (thrown) {
-      // A cluster keeps no receipts before it has finished its upgrade from 1.0.0-rc.5.
+      // A cluster keeps no receipts while version 1 of the semantics is active.
       if (TABLE_REFUSALS.includes(Object(thrown).code)) return false;
       throw thrown;
     }

@@ -96,7 +96,7 @@ export const restoreCommand = defineHistoryCommand<RestoreFlags>({
       directory,
       ignoresHashes: ignoreHashes,
       replacesSource: options.replace,
-      // The program may have loaded 1.0.0-rc.5, which holds no copy by itself.
+      // The program of an old backup may load a version of Decoraft that holds no copy by itself.
       paused: options.paused ?? !options.replace,
       signal,
       onProgress: showProgress,

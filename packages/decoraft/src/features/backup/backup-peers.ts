@@ -6,7 +6,7 @@ import { type Entry, toIndex } from '../../toolkit/raft/index.js';
 import { decodeValue, encodeValue, type Method } from '../../toolkit/rpc/index.js';
 import type { NodeLog } from '../../toolkit/storage/index.js';
 
-/** Nodes of 1.0.0-rc.5, and nodes without a continuous backup, lack these methods. Never rename them. */
+/** Nodes without a continuous backup lack these methods. Never rename them. */
 const BACKLOG_METHOD = 'backup-backlog';
 const INSPECT_METHOD = 'backup-inspect';
 

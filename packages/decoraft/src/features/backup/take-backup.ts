@@ -286,7 +286,7 @@ async function download(attempt: Attempt, tails: Map<string, Tail>): Promise<Bac
   return description;
 }
 
-/** Takes the files from another member if the node lacks their service or runs 1.0.0-rc.5. Returns whether any has them. */
+/** Takes the files from another member if the node lacks their service. Returns whether any has them. */
 async function addFiles(attempt: Attempt): Promise<boolean> {
   let failure: Error | undefined;
   try {

@@ -14,9 +14,9 @@ export interface TableSource {
   readonly className?: string | undefined;
   readonly version?: number | undefined;
   readonly state?: StateTypes | undefined;
-  /** Set for a `GroupTable`. A dump of 1.0.0-rc.5 or earlier lacks it. */
+  /** Set for a `GroupTable`. Old dumps lack it. */
   readonly rowType?: string | undefined;
-  /** The reason why an import cannot store this table. Up to 1.0.0-rc.5, also set for collections and messages. */
+  /** The reason why an import cannot store this table. Old dumps also set it for collections and messages. */
   readonly importObstacle?: string | undefined;
 }
 

@@ -177,7 +177,7 @@ export class FileKeeper {
         remedy: error ? READ_LOG : 'Wait while it does.',
       };
     const { size } = this.#catalog.lacking;
-    if (size === 0) return this.#describeOutsider(this.#catalog);
+    if (size === 0) return undefined;
     const lack = `this node lacks ${size} file(s) of the service ${service}`;
     if (this.#lacksOnlyLost(this.#catalog))
       return {
@@ -205,17 +205,6 @@ export class FileKeeper {
   /** Resolves when no work is left after the signal has aborted. */
   async close(): Promise<void> {
     await Promise.all([this.#comparing, this.#copying, this.#uploading].map((task) => task.whenIdle()));
-  }
-
-  /** A node that replaces one of 1.0.0-rc.5 cannot tell whether the other nodes of that version have files. */
-  #describeOutsider({ position }: FileCatalog): Description | undefined {
-    const { group, service } = this.#options;
-    const address = this.#peers.findOutsider();
-    if (address === undefined || position > 0 || !group.host.bootstrap) return undefined;
-    return {
-      message: `this node has started empty, and cannot copy from ${address}, which runs 1.0.0-rc.5 or lacks the service ${service}`,
-      remedy: 'Upgrade that node or add the service, without replacing its disks.',
-    };
   }
 
   #lacksOnlyLost({ lacking }: FileCatalog): boolean {

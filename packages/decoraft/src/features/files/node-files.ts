@@ -46,7 +46,7 @@ export function keepFiles(
 
 /**
  * The `Files` services of a node, as a part of its group `main`. Serves their records and files to other nodes. A node
- * without any has this part too, so that the others can tell it from a node of 1.0.0-rc.5.
+ * without any has this part too, so that it can tell the others that it lacks their service.
  */
 export class NodeFiles implements FeaturePart {
   readonly methods: readonly Method[];

@@ -1,4 +1,4 @@
-import { DecoraftError, getDetail, hasCode } from '../../toolkit/base/index.js';
+import { DecoraftError, getDetail } from '../../toolkit/base/index.js';
 import { callPeer } from '../../toolkit/host/index.js';
 import { getNodeName, type GroupMember } from '../../toolkit/protocol/index.js';
 import { decodeValue, encodeValue } from '../../toolkit/rpc/index.js';
@@ -26,7 +26,8 @@ export class FilePeers {
   readonly #signal: AbortSignal;
   /** By address. */
   readonly #cursors = new Map<string, Cursor>();
-  readonly #outsiders = new Map<string, 'lacks-service' | 'outdated'>();
+  /** The addresses of the members that lack the service. */
+  readonly #lacking = new Set<string>();
 
   constructor(group: GroupStatus, service: string, signal: AbortSignal) {
     this.#group = group;
@@ -39,14 +40,8 @@ export class FilePeers {
     return members.filter(({ id }) => id !== getNodeName(node!.id)).map(({ address }) => address);
   }
 
-  /** Returns the address of a member that takes no part, because it lacks the service or runs 1.0.0-rc.5. */
-  findOutsider(): string | undefined {
-    return this.addresses.find((address) => this.#outsiders.has(address));
-  }
-
-  /** Lists the members that lack the service. A node of 1.0.0-rc.5 cannot tell, and is not among them. */
   listLackingService(): readonly GroupMember[] {
-    return this.#group.members.filter(({ address }) => this.#outsiders.get(address) === 'lacks-service');
+    return this.#group.members.filter(({ address }) => this.#lacking.has(address));
   }
 
   /**
@@ -93,14 +88,11 @@ export class FilePeers {
       try {
         changes = decodeValue(await call(FILES_METHOD.changes, request)) as Changes;
       } catch (thrown) {
-        if (!hasCode(thrown, 'Unimplemented')) return false;
-        this.#outsiders.set(
-          address,
-          getDetail(thrown, 'lacksService') === true ? 'lacks-service' : 'outdated',
-        );
+        if (getDetail(thrown, 'lacksService') !== true) return false;
+        this.#lacking.add(address);
         return true;
       }
-      this.#outsiders.delete(address);
+      this.#lacking.delete(address);
       await catalog.merge(changes.records);
       this.#cursors.set(address, changes.end);
       if (!changes.hasMore) return true;

@@ -191,7 +191,7 @@ class EventFollower {
       minIndex: 0,
     });
     const response = await this.#call(this.#holder, GROUP_METHOD.children, request.finish());
-    const { children, inRoot = [], partitioned } = decodeValue(response) as SplitInfo;
+    const { children, inRoot, partitioned } = decodeValue(response) as SplitInfo;
     if (inRoot.includes(call.machine)) return false;
     const slot = getSlot(getPartition(entity, partitioned.includes(call.machine)));
     const child = children.find((one) => hasSlot(one, slot));

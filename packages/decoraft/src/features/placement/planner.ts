@@ -87,7 +87,7 @@ function survivesZones(voters: readonly PlannedNode[]): boolean {
   return voters.every((voter) => 2 * (countNeighbours(voter, voters) + 1) < voters.length);
 }
 
-/** Whether only some nodes have a zone, as during an upgrade from 1.0.0-rc.5. The others may be in any zone. */
+/** Whether only some nodes have a zone, as while containers receive theirs one by one. The others may be in any zone. */
 function hasUnknownZones(nodes: readonly PlannedNode[]): boolean {
   return nodes.some(({ zone }) => zone === '') && nodes.some(({ zone }) => zone !== '');
 }

@@ -115,7 +115,6 @@ export {
   areEqualPrincipals,
   CONFIGURED_ROLES,
   copyPrincipal,
-  createEarlyMemberError,
   EVERY_USER,
   findMissingRole,
   type LoggedPrincipal,

@@ -1,4 +1,4 @@
-import { createRefusal, DecoraftError } from './errors.js';
+import { DecoraftError } from './errors.js';
 import { escapeControls } from './safe-text.js';
 
 /** An authenticated user or program. */
@@ -146,15 +146,6 @@ export const BACKEND_ROLE = 'decoraft:backend';
 
 /** The role of a worker that may only act under its own ID. Like any user, it is not trusted. */
 export const MEMBER_ROLE = 'decoraft:member';
-
-/** Returns the refusal of {@link MEMBER_ROLE} by a group or machine that still runs an earlier release. */
-export function createEarlyMemberError(subject: string): DecoraftError {
-  return createRefusal(
-    'PermissionDenied',
-    `${subject} has not switched to a release that has the role ${MEMBER_ROLE}; upgrade all nodes, and end any ` +
-      'hold or rollback that `decoraft status` shows. Until then, use a token without that role',
-  );
-}
 
 /**
  * In the roles of a method, stands for those that the node's options give to a method without any. Only Decoraft's

@@ -427,8 +427,8 @@ export interface GroupInfo {
   readonly hasPendingUpgrades: boolean;
   /** Set if a class or a late log time keeps the group from being split: the reason and the remedy. */
   readonly splitObstacle?: string | undefined;
-  /** The distance of `CommandContext.index` from the index of its entry. A node of 1.0.0-rc.5 sends none. */
-  readonly indexOffset?: number;
+  /** The distance of `CommandContext.index` from the index of its entry. */
+  readonly indexOffset: number;
   /** Set until the group has activated its first machines, which decides its {@link indexOffset}. */
   readonly isNew?: boolean;
   /** A hash of the server's build, for as long as the server would hold back due work for a switch to it. */

@@ -139,7 +139,7 @@ export interface ImportedTimer extends ImportedCall {
   readonly dueMs: number;
 }
 
-/** A pending message or a dead letter. The dumps of 1.0.0-rc.5 and earlier lack its code and its caller. */
+/** A pending message or a dead letter. Old dumps lack its code and its caller. */
 export interface DumpedMessage extends ImportedCall {
   readonly machine: string;
   /** Missing for a single machine, and for the range of a `sendEach`. */

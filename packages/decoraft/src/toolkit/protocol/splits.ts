@@ -88,8 +88,8 @@ export interface SplitInfo {
   readonly settingsIndex: number;
   /** The hashes of all names of the partitioned machines. */
   readonly partitioned: readonly number[];
-  /** The same for the machines that stay in the root. Missing in the response of 1.0.0-rc.5, which has none. */
-  readonly inRoot?: readonly number[];
+  /** The same for the machines that stay in the root. */
+  readonly inRoot: readonly number[];
   /** The messages that are ready to run here, and those that go to neighbours. */
   readonly queues: readonly QueueProgress[];
   /** The messages that go to each neighbour: first the parent, also in the root, and then the `children`. */

@@ -26,7 +26,7 @@ export class WriterClaim {
   /** Replaces the claim of any other uploader, but keeps the beginning of the history. */
   async take({ history, snapshot }: HistoryEnd): Promise<void> {
     const stored = await readClaim(history);
-    // A history of 1.0.0-rc.5 has no claim, and a leader may have stopped just after the first snapshot.
+    // An old history has no claim, and a leader may have stopped just after the first snapshot.
     const beganMs = snapshot && (stored?.beganMs ?? (await history.listSnapshots())[0]?.timeMs);
     if (stored?.writer !== this.writer || stored.beganMs !== beganMs)
       await history.writeClaim({ writer: this.writer, beganMs });

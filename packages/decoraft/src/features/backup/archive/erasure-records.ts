@@ -3,7 +3,7 @@ import type { ErasureRecord } from '../../../toolkit/protocol/index.js';
 import type { ObjectStore } from '../../../toolkit/storage/index.js';
 import type { Envelope } from './envelope.js';
 
-/** The second group is absent in a record of 1.0.0-rc.5, which reads all of these names too. */
+/** The second group is absent in an old record, which names no line. */
 const NAME = /^(\d{16})-(?:0{8}([\da-f]{12})[\da-f]{12}|[\da-f]{32})\.erasure$/;
 const HASH_DIGITS = 12;
 

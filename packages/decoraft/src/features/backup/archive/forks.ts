@@ -1,6 +1,6 @@
 /**
  * Detects that a cluster and its copy have both appended to one history. The claim in `claim.ts` prevents that, unless
- * both upload at the same moment, or one of them runs 1.0.0-rc.5.
+ * both upload at the same moment, or the history is older than its claim.
  */
 import { areEqualBytes } from '../../../toolkit/base/index.js';
 import { type History, isUnreadable } from './history.js';

@@ -33,7 +33,7 @@ export async function startSplit(view: ClusterView, name: string, roots: Roots):
   if (info.splitObstacle)
     throw new DecoraftError('InvalidArgument', `cannot split ${parent}: ${info.splitObstacle}`);
   // The child has no offset, so its log must begin above the indexes that its entities have seen.
-  const shownIndex = info.lastIndex + (info.indexOffset ?? 0);
+  const shownIndex = info.lastIndex + info.indexOffset;
   return (await view.connectToTable(TIMEOUT_MS)).split(parent, shownIndex);
 }
 

@@ -2,7 +2,6 @@ import {
   DecoraftError,
   getErrorMessageWithoutCode,
   getDetail,
-  hasCode,
   NO_BYTES,
   type Timer,
 } from '../../base/index.js';
@@ -43,7 +42,6 @@ import type { LeaderForwarder } from './leader-forwarder.js';
 import { LogBudget, type Sender } from './log-budget.js';
 import { maskBug } from './masked-replies.js';
 import { createOutOfOrderError } from './session-sequencer.js';
-import { assertRolesAreKnown } from './known-roles.js';
 
 /** Short, because the log has no further work of a refused session, and its client now sends less at a time. */
 const RETRY_AFTER_MS = 10;
@@ -123,7 +121,6 @@ export class CommandService implements Duty {
     const node = getLeaderNode(this.#host);
     const { whenSwitched } = this.#options.upgrades;
     if (whenSwitched) return whenSwitched.then(() => this.proposeHere(payload, call));
-    assertRolesAreKnown(node, call, this.#host.group);
     checkRequestBytes(payload.length, this.#options.maxMessageBytes);
     const request = { node, context: call, proposal: decodeClientProposal(payload), payload };
     const foreign = findForeignSessionError(node.cluster, call);
@@ -292,13 +289,7 @@ export class CommandService implements Duty {
     }
     if (node.isLeader) return this.proposeHere(payload, call);
     const { leaderAddress } = node;
-    const response = await forwarder
-      .call(node, GROUP_METHOD.forward, payload, call)
-      .catch((thrown: unknown) => {
-        // An older leader refuses a role that it lacks as invalid, and its error names no remedy.
-        if (hasCode(thrown, 'InvalidArgument')) assertRolesAreKnown(node, call, this.#host.group);
-        throw thrown;
-      });
+    const response = await forwarder.call(node, GROUP_METHOD.forward, payload, call);
     const { cluster, replies } = decodeResponse(response);
     return encodeResponse({ cluster, leaderAddress, replies }, 'command', call.connection.maxResultBytes);
   }

@@ -215,12 +215,11 @@ class GroupCheck {
     return info && leader ? [...this.#findLag(member, info, leader), ...this.#findMissingBackup(info)] : [];
   }
 
-  /** The uploads would stop whenever that node leads. A follower of 1.0.0-rc.5 does not say whether it has a backup. */
+  /** The uploads would stop whenever that node leads. */
   #findMissingBackup(info: GroupInfo): readonly Finding[] {
-    const { id, role } = info;
-    const isUnchecked = this.#responses.get(id)?.problems?.some(({ code }) => code === 'node-unchecked');
+    const { id } = info;
     const isExpected = [...this.#responses.values()].some((response) => hasBackup(response.info));
-    if (!isExpected || hasBackup(info) || (isUnchecked && role !== 'leader')) return [];
+    if (!isExpected || hasBackup(info)) return [];
     const message = `node ${id} lacks the option backup`;
     return [
       { code: 'backup-behind', subject: id, message, remedy: 'Set it, or DECORAFT_BACKUP, on all nodes.' },

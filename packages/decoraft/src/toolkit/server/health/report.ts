@@ -23,7 +23,7 @@ export interface ReplicaReport {
   readonly problems: readonly Problem[];
   /**
    * The same for nodes that may fail together. Empty in a container that was given none. `undefined` in a simulation,
-   * from an earlier version, and for a group other than `main`.
+   * and for a group other than `main`.
    */
   readonly zone?: string | undefined;
 }
@@ -62,8 +62,8 @@ export function createReportMethod(group: ReportingGroup): Method {
 }
 
 /**
- * Requests the report of another node. If the node has an earlier version, or refuses the caller, the report has only
- * the problems that the info shows, and says so. Throws like `callPeer`.
+ * Requests the report of another node. If the node refuses the caller, the report has only the problems
+ * that the info shows, and says so. Throws like `callPeer`.
  */
 export async function fetchReport(
   ports: PeerPorts,
@@ -78,17 +78,11 @@ export async function fetchReport(
     const response = await callPeer(ports, { ...peer, method: GROUP_METHOD.report, payload: NO_BYTES });
     return decodeValue(response) as ReplicaReport;
   } catch (thrown) {
-    const isRefused = hasCode(thrown, 'PermissionDenied');
-    if (!isRefused && !hasCode(thrown, 'Unimplemented')) throw thrown;
+    if (!hasCode(thrown, 'PermissionDenied')) throw thrown;
     const info = await fetchGroupInfo(ports, peer);
-    const findings = [...findInInfo(info, group), isRefused ? REFUSED : OUTDATED];
+    const findings = [...findInInfo(info, group), REFUSED];
     return { info, problems: findings.map((finding) => toProblem(finding, { group, node: info.id })) };
   }
 }
 
 const REFUSED: Finding = { code: 'node-unchecked', message: 'this token may not read its list of problems' };
-const OUTDATED: Finding = {
-  code: 'node-unchecked',
-  message: 'its version of Decoraft has no list of problems',
-  remedy: 'Upgrade the node.',
-};

@@ -104,7 +104,7 @@ function toMessage(core: ReplicaCore, row: DumpedMessage): Message {
   };
 }
 
-/** The dumps of 1.0.0-rc.5 and earlier have no codes. */
+/** Old dumps have no codes. */
 function toError({ code = '', error = '', state }: DumpedMessage): MessageError | undefined {
   if (state === 'pending') return undefined;
   return { code: isErrorCode(code) ? code : 'CommandRejected', message: shorten(error, MAX_ERROR_LENGTH) };

@@ -1,7 +1,7 @@
 import {
   areEqualPrincipals,
   type CheckAccess,
-  createEarlyMemberError,
+  createRefusal,
   DecoraftError,
   isPublic,
   isUntrusted,
@@ -184,7 +184,12 @@ export class CallChecker {
   #checkMemberCode(own: RegisteredMachine, { machine, operation }: Omit<Call, 'args'>, name: string): void {
     const { active } = this.#options.machines.find(machine)!;
     if (!active.roles.has(operation) || active.roles.get(operation)?.includes(MEMBER_ROLE)) return;
-    if (own.roles.get(operation)?.includes(MEMBER_ROLE)) throw createEarlyMemberError(`machine ${name}`);
+    if (!own.roles.get(operation)?.includes(MEMBER_ROLE)) return;
+    throw createRefusal(
+      'PermissionDenied',
+      `machine ${name} has not switched to a release that has the role ${MEMBER_ROLE}; upgrade all nodes, and end any ` +
+        'hold or rollback that `decoraft status` shows. Until then, use a token without that role',
+    );
   }
 
   /**
