@@ -15,7 +15,7 @@ const PARTS = { drill: DRILLS, bench: BENCHMARKS };
 const TEST_CLASSES = {
   drill: 'test',
   parity: 'test/rigs/parity',
-  record: 'test/semantics',
+  record: 'test',
   stacks: 'test',
   swarm: 'test/rigs/swarm test/toolkit/rpc/limits test/features/erasure test/login',
 };

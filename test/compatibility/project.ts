@@ -55,7 +55,12 @@ export class Project {
     const entryPoints = ['*.ts', '{client,generated,releases}/**/*.ts'].flatMap((pattern) =>
       globSync(pattern, { cwd: this.folder }),
     );
-    await build({ absWorkingDir: this.folder, entryPoints, outdir: 'dist', target: 'node26' });
+    await build({
+      absWorkingDir: this.folder,
+      entryPoints,
+      outdir: 'dist',
+      target: `node${process.versions.node}`,
+    });
   }
 
   /** Runs Node.js in the project, and returns its output. Rejects with all output unless it exits with 0. */

@@ -1,11 +1,11 @@
 /**
- * `npm run record -- [COMMIT]`: records the newest semantics and rules, if they have none. With a commit, also records
- * the application as the build of that commit stores it, and adds the commit to the released versions.
+ * `npm run record` records the newest semantics and rules again, unless a released version has them.
+ * `npm run record -- COMMIT` records the application as the build of that commit stores it, and adds the commit to the
+ * released versions.
  */
 import { RULES_VERSION } from 'decoraft/internal/protocol';
 import { cpSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { basename, join } from 'node:path';
+import { basename, dirname, join, relative } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { globSync } from 'tinyglobby';
 import { getRecording as getSemanticsRecording } from '../semantics/recording.js';
@@ -14,7 +14,7 @@ import { getBuild } from './build.js';
 import { Deployment } from './deployment.js';
 import { listEntryShapes } from './entries.js';
 import { APPLICATION, Project } from './project.js';
-import { getRecording, git, hashFolder, LIST_PATH, RELEASED } from './released.js';
+import { getRecording, git, hashFolder, LIST_PATH, RELEASED, ROOT } from './released.js';
 
 /** All kinds that a leader proposes, except `reject-states`, which needs nodes that disagree. */
 const LEADER_KINDS =
@@ -25,17 +25,33 @@ const LEADER_KINDS =
 const RECENT_KINDS = ['erasure.erase', 'repair.entity', 'repair.linked', 'resolve-messages'];
 
 const [revision] = process.argv.slice(2);
-const hasSemantics = existsSync(getSemanticsRecording());
-if (!hasSemantics) await import('../semantics/record.js');
-const hasRules = existsSync(getRulesRecording(RULES_VERSION));
-if (!hasRules) await import('../semantics/rules/record.js');
-if (revision !== undefined) await recordVersion(git('rev-parse', `${revision}^{commit}`).toString().trim());
-else if (hasSemantics && hasRules)
-  refuse('the newest semantics and rules have recordings; to record a release, name its commit');
+if (revision === undefined) await recordUnreleased();
+else await recordVersion(git('rev-parse', `${revision}^{commit}`).toString().trim());
 
 function refuse(message: string): never {
   console.error(`record: ${message}`);
   process.exit(1);
+}
+
+async function recordUnreleased(): Promise<void> {
+  const recorders = [
+    { folder: getSemanticsRecording(), record: () => import('../semantics/record.js') },
+    {
+      folder: dirname(getRulesRecording(RULES_VERSION)),
+      record: () => import('../semantics/rules/record.js'),
+    },
+  ];
+  const unreleased = recorders.filter(({ folder }) => !isReleased(folder));
+  if (unreleased.length === 0)
+    refuse('the newest semantics and rules are released; add a version, or name the commit of a release');
+  for (const { folder, record } of unreleased) {
+    rmSync(folder, { recursive: true, force: true });
+    await record();
+  }
+}
+
+function isReleased(folder: string): boolean {
+  return git('ls-tree', RELEASED.at(-1)!.commit, relative(ROOT, folder)).length > 0;
 }
 
 async function recordVersion(commit: string): Promise<void> {
@@ -48,7 +64,8 @@ async function recordVersion(commit: string): Promise<void> {
   const decoraft = await getBuild(commit);
   // The log keeps the stack of a fault, which would name folders of this computer.
   process.env['NODE_OPTIONS'] = '--stack-trace-limit=1';
-  const scratch = mkdtempSync(join(tmpdir(), 'decoraft-record-'));
+  // So would a release, which names the files of the build by their paths from the project.
+  const scratch = mkdtempSync(join(dirname(decoraft), 'record-'));
   const result = join(scratch, 'result');
   const deployment = await Deployment.create(result);
   try {
@@ -61,7 +78,17 @@ async function recordVersion(commit: string): Promise<void> {
     copy(['decoraft.lock.json', 'releases/**'], project.folder, sources);
 
     await assertEntries(join(result, 'a'));
-    const temporary = ['compiled-code', 'lock', 'LOCK', 'LOG', 'scratch', 'request.json', 'result.json'];
+    // With its `.gitignore`, a data directory or a backup would keep itself out of the commit.
+    const temporary = [
+      '.gitignore',
+      'compiled-code',
+      'lock',
+      'LOCK',
+      'LOG',
+      'scratch',
+      'request.json',
+      'result.json',
+    ];
     cpSync(result, recording, { recursive: true, filter: (path) => !temporary.includes(basename(path)) });
   } finally {
     await deployment.kill();
@@ -107,8 +134,12 @@ async function writeAndCrash(project: Project, deployment: Deployment, result: s
   await deployment.runStep(project, 'read', early);
   // Slow entries cause a snapshot within ten seconds. It must not come after the last round.
   await sleep(11_000);
-  const late = await deployment.runStep(project, 'write', { late: {} }, { skipped: slow });
-  const notes = { ...early, ...middle, ...late };
+  const last = ['deadLetters', 'erasures', 'repairs'] as const;
+  const { late } = await deployment.runStep(project, 'write', { late: {} }, { skipped: [...slow, ...last] });
+  // On a busy host, that round is slow too. The entries of an operator must still follow the last snapshot.
+  await sleep(11_000);
+  const interventions = await deployment.runStep(project, 'write', { late: {} }, { only: last });
+  const notes = { ...early, ...middle, late: { ...late, ...interventions['late'] } };
   const reads = await deployment.runStep(project, 'read', notes);
   writeJson(join(result, 'clients.json'), { notes, reads });
   // The backup must receive the last entries.
@@ -124,7 +155,8 @@ async function assertEntries(directory: string): Promise<void> {
     ...LEADER_KINDS.filter((kind) => !all.has(kind)),
     ...RECENT_KINDS.filter((kind) => !recent.has(kind)),
   ];
-  if (missing.length > 0) throw new Error(`the log lacks ${missing.join(', ')}; run the command again`);
+  if (missing.length > 0)
+    throw new Error(`the log lacks ${missing.join(', ')}; run the command again, on an idle host`);
 }
 
 function copy(patterns: readonly string[], from: string, to: string): void {

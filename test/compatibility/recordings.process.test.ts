@@ -1,4 +1,4 @@
-import { cpSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
@@ -9,14 +9,24 @@ import { getRecording, RELEASED, ROOT } from './released.js';
 
 /** A key of HTTP lasts for a day. The hashes of the replay and the rolling upgrade cover these keys. */
 const EXPIRED: readonly TopicName[] = ['httpKeys'];
-/** A read token belongs to one cluster, and neither a dump nor a backup of 1.0.0-rc.5 has the files of `sendFile`. */
-const NOT_IN_A_NEW_CLUSTER: readonly TopicName[] = ['readTokens', 'files'];
-/** `decoraft import` leaves out runs and a running `sendEach`. The new cluster has another key for cursors. */
-const NOT_IMPORTED: readonly TopicName[] = ['cursors', 'rangeMessages', 'workflows'];
+/** A read token belongs to one cluster. */
+const NOT_IN_A_NEW_CLUSTER: readonly TopicName[] = ['readTokens'];
+/** `decoraft import` leaves out files, runs and a running `sendEach`. The new cluster has another key for cursors. */
+const NOT_IMPORTED: readonly TopicName[] = ['cursors', 'files', 'rangeMessages', 'workflows'];
 /** The topics that the dump of a version never held. */
 const NOT_DUMPED: Readonly<Record<string, readonly TopicName[]>> = {
   '1.0.0-rc.5': ['namedSubscriptions', 'pauses'],
 };
+/** The same for its backup. */
+const NOT_BACKED_UP: Readonly<Record<string, readonly TopicName[]>> = { '1.0.0-rc.5': ['files'] };
+
+/** Makes `context.randomUUID` return other values, as another engine might for any built-in. */
+const OTHER_ENGINE = `
+import { getNewestSemantics } from 'decoraft/internal/state-machine';
+const { commands } = getNewestSemantics();
+const { createRandom } = commands;
+commands.createRandom = (seed, index, ordinal) => createRandom(seed, index, ordinal + 1);
+`;
 
 describe.each(RELEASED)('the recording of $version', { timeout: LIMIT_MS }, ({ version }) => {
   const recording = getRecording(version);
@@ -57,10 +67,40 @@ describe.each(RELEASED)('the recording of $version', { timeout: LIMIT_MS }, ({ v
   });
 
   it('has a data directory that opens', async () => {
-    const { deployment } = await deploy('a', 'a-files', 'backup');
+    const { decoraft, deployment, site } = await deploy('a', 'a-files', 'backup');
     await deployment.start(project);
     await readAndFinish(deployment, EXPIRED);
+
+    // The node takes over from the recorded writer of the backup, and begins no second history.
+    await deployment.nodes[0]!.kill('SIGTERM');
+    const listHistories = (folder: string) => readdirSync(join(folder, 'backup/main'));
+    expect(listHistories(site)).toEqual(listHistories(recording));
+    await decoraft('backup', 'list', join(site, 'backup'), '--app', 'dist/code.js', '--verify');
   });
+
+  // This version was recorded with a Node.js on which today's build does not run.
+  it.runIf(version === '1.0.0-rc.6')(
+    'names the way to restore its backup if a call has another result',
+    async () => {
+      const { deployment, site } = await deploy('backup');
+      writeFileSync(project.path('other-engine.js'), OTHER_ENGINE);
+      const target = ['--to', join(site, 'a'), '--id', 'a', '--address', deployment.nodes[0]!.address];
+      const restore = [
+        project.command,
+        'backup',
+        'restore',
+        join(site, 'backup'),
+        '--app',
+        'dist/code.js',
+        ...target,
+      ];
+      await expect(
+        project.run(['--import=./other-engine.js', ...restore], deployment.variables),
+      ).rejects.toThrow(
+        /Node\.js: (\S+) then, .* restore the backup with Decoraft 1\.0\.0-rc\.6 and Node\.js \1;/s,
+      );
+    },
+  );
 
   it('has a backup that is verified and restored', async () => {
     const { decoraft, deployment, site } = await deploy('backup');
@@ -70,7 +110,7 @@ describe.each(RELEASED)('the recording of $version', { timeout: LIMIT_MS }, ({ v
     const target = ['--to', node.dataDir, '--id', node.id, '--address', node.address];
     await decoraft('backup', 'restore', ...source, ...target, '--replace');
     await deployment.start(project);
-    await readAndFinish(deployment, [...EXPIRED, ...NOT_IN_A_NEW_CLUSTER]);
+    await readAndFinish(deployment, [...EXPIRED, ...NOT_IN_A_NEW_CLUSTER, ...(NOT_BACKED_UP[version] ?? [])]);
   });
 
   it('has a dump that is imported', async () => {

@@ -42,7 +42,7 @@ const DAY_MS = 86_400_000;
 const RECORDING = getRecording();
 
 if (existsSync(RECORDING)) {
-  console.error(`${RECORDING} exists and is never overwritten; add a version of the semantics`);
+  console.error(`${RECORDING} exists; \`npm run record\` replaces it unless it is released`);
   process.exit(1);
 }
 

@@ -1,3 +1,4 @@
+import { listMembers } from '@decoraft/better-auth/teams';
 import {
   cmd,
   event,
@@ -35,6 +36,12 @@ export class Ledger extends StateMachine {
   @cmd file(name: string, content: unknown, password: Secret): void {
     this.documents.set(name, { content, filed: new Date(), id: this.context.randomUUID() });
     this.password = password;
+  }
+
+  /** Version 1 of the rules would store the two views, and version 2 refuses them. */
+  @cmd fileWithExcerpt(name: string): void {
+    const bytes = new Uint8Array(4);
+    this.documents.set(name, [bytes, bytes.subarray(1)]);
   }
 
   @cmd post(book: string, text: string): void {
@@ -117,7 +124,7 @@ export class Account extends StateMachine {
     this.balance = rounded;
   }
 
-  /** Returns the index of its entry. */
+  /** Returns the index of its entry, plus the offset of its group. */
   @cmd close(): number {
     this.destroy();
     return this.context.index;
@@ -188,6 +195,16 @@ export class Shipment extends Workflow {
     const quote = yield* this.service<Carrier>('carrier').quote();
     yield* this.asSystem.call(Account, customer).book(-5);
     return quote;
+  }
+}
+
+/** The key is the ID of an organisation of the login. */
+export class Club extends StateMachine {
+  static readonly entities = 'clubs';
+  static readonly partitioned = true;
+
+  @qry members(): string[] {
+    return listMembers(this.key, { limit: 100 }).items.map(({ email, roles }) => `${email} ${roles.join()}`);
   }
 }
 

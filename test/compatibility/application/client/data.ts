@@ -37,6 +37,12 @@ export const values: Topic = {
   },
 };
 
+/** A replay under other rules than those of the release would store the document. */
+export const rules: Topic = {
+  write: (round) => assert.rejects(app.ledger.fileWithExcerpt(`excerpt of ${round}`), /two views/),
+  read: async (round) => (await app.ledger.open(`excerpt of ${round}`)).document === undefined,
+};
+
 export const tables: Topic = {
   async write(round) {
     await Promise.all(NAMES.toReversed().map((name) => ledger.post(round, `${round} row ${name}`)));

@@ -12,6 +12,7 @@ const TOPICS = {
   rollbacks: operations.rollbacks,
   faults: operations.faults,
   values: data.values,
+  rules: data.rules,
   tables: data.tables,
   entities: data.entities,
   indexes: data.indexes,

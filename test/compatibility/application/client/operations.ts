@@ -82,7 +82,7 @@ export const repairs: Topic = {
     const [closed = '', payer = '', payee = ''] = keys;
     for (const key of keys) await accounts.get(key).open(key, []);
     await accounts.get(closed).pay(payer, 10, 'right');
-    const index = await accounts.get(closed).close();
+    const index = (await accounts.get(closed).close()) - (await admin.survey()).view.indexOffset;
     await accounts.get(payer).pay(payee, 50, 'wrong');
     const moment = [process.env['BACKUP']!, '--before', String(index), '--app', 'dist/code.js'];
     const plan = ['--keys', ...keys.map((key) => `accounts/${key}`), '--save', 'plan.json'];

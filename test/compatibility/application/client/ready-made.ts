@@ -3,6 +3,7 @@ import { createLoginToken, decoraftAdapter } from '@decoraft/better-auth/server'
 import * as clients from '@decoraft/collections/client';
 import { servePage } from '@decoraft/collections/pages';
 import { betterAuth } from 'better-auth';
+import { organization } from 'better-auth/plugins';
 import { Member, Observer } from 'decoraft/membership';
 import { FilesClient, sendFile } from 'decoraft/server';
 import { ShardWeightsClient } from 'decoraft/sharding';
@@ -13,6 +14,7 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import type { AddressInfo } from 'node:net';
 import {
   addresses,
+  app,
   cluster,
   collect,
   connectWith,
@@ -192,12 +194,30 @@ export const pages: Topic = {
   read: () => untilEqual(() => fetchPage('missing'), '<h1>Bank</h1>'),
 };
 
+const storedFiles = new FilesClient(cluster.node(addresses[0]!), 'files', PATIENT);
+
+function sendStatement(text: string): Promise<string> {
+  writeFileSync('statement.txt', text);
+  return sendFile(cluster, 'statement.txt', { timeoutMs });
+}
+
 export const files: Topic<string> = {
-  write(round) {
-    writeFileSync('statement.txt', round);
-    return sendFile(cluster, 'statement.txt', { timeoutMs });
+  write: sendStatement,
+  read: (_round, hash) => storedFiles.has(hash),
+};
+
+/** Only the record of a deletion keeps a node from copying the file back from another node or from the backup. */
+export const deletedFiles: Topic<string> = {
+  async write(round) {
+    const hash = await sendStatement(`withdrawn in ${round}`);
+    await storedFiles.delete(hash);
+    return hash;
   },
-  read: (_round, hash) => new FilesClient(cluster.node(addresses[0]!), 'files', PATIENT).has(hash),
+  read: (_round, hash) => storedFiles.has(hash),
+  async finish(round, hash) {
+    await sendStatement(`withdrawn in ${round}`);
+    assert.ok(await storedFiles.has(hash));
+  },
 };
 
 const auth = betterAuth({
@@ -205,6 +225,7 @@ const auth = betterAuth({
   baseURL: 'http://127.0.0.1',
   database: decoraftAdapter(cluster),
   emailAndPassword: { enabled: true },
+  plugins: [organization()],
   // The option `expiresIn` also applies to the cookie, which may last only 400 days.
   databaseHooks: {
     session: { create: { before: async () => ({ data: { expiresAt: new Date(Date.now() + DECADES_MS) } }) } },
@@ -222,5 +243,29 @@ export const logins: Topic<string> = {
     assert.ok(await createLoginToken(auth, { headers: new Headers({ cookie }), secret }));
     await auth.api.signInEmail({ body: toCredentials(round) });
     await assert.rejects(auth.api.signUpEmail({ body: toCredentials(round) }), /already exists/);
+  },
+};
+
+async function signUp(name: string): Promise<string> {
+  return (await auth.api.signUpEmail({ body: toCredentials(name) })).user.id;
+}
+
+async function addMember(organizationId: string, name: string): Promise<void> {
+  await auth.api.addMember({ body: { organizationId, userId: await signUp(name), role: 'member' } });
+}
+
+/** `Club` reads the copies of the members. */
+export const teams: Topic<string> = {
+  async write(round) {
+    const body = { name: round, slug: round, userId: await signUp(`${round}.founder`) };
+    const { id } = await auth.api.createOrganization({ body });
+    await addMember(id, `${round}.early`);
+    assert.equal((await app.clubs.get(id).members()).length, 2);
+    return id;
+  },
+  read: (_round, id) => app.clubs.get(id).members(),
+  async finish(round, id) {
+    await addMember(id, `${round}.late`);
+    assert.equal((await app.clubs.get(id).members()).length, 3);
   },
 };

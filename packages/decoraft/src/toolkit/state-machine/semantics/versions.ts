@@ -13,6 +13,7 @@
  * 1. If the record lacks the rule, add it to the first version, with the behaviour that it has today. A rule can be a
  *    number, a flag or a function.
  * 2. Add a file whose record spreads the previous record and overrides the rule. Append it to the list below.
+ *    If the newest version is not released yet, override the rule there instead.
  * 3. Run `npm run record`. The recordings of all earlier versions must still pass.
  *
  * Read a rule where it is used, and never cache a value that depends on it: a replica that restores a snapshot would
