@@ -10,16 +10,18 @@ export const pages = ['docs/data/coming-from.md'];
 
 export const setUp = {
   async theirs(world) {
-    const { Miniflare } = await import('miniflare');
-    const workerd = new Miniflare({
-      modules: true,
-      script: readFileSync(new URL('../durable-object.mjs', import.meta.url), 'utf8'),
-      compatibilityDate: '2026-04-01',
-      durableObjects: { TALLY: { className: 'Tally', useSQLite: true } },
-      // Otherwise Miniflare downloads `request.cf` from Cloudflare.
-      cf: false,
-      handleRuntimeStdio: (...streams) => streams.forEach((stream) => stream.resume()),
-    });
+    const { convertV4MiniflareOptions, Miniflare } = await import('miniflare');
+    const workerd = new Miniflare(
+      convertV4MiniflareOptions({
+        modules: true,
+        script: readFileSync(new URL('../durable-object.mjs', import.meta.url), 'utf8'),
+        compatibilityDate: '2026-04-01',
+        durableObjects: { TALLY: { className: 'Tally', useSQLite: true } },
+        // Otherwise Miniflare downloads `request.cf` from Cloudflare.
+        cf: false,
+        handleRuntimeStdio: (...streams) => streams.forEach((stream) => stream.resume()),
+      }),
+    );
     world.defer(() => workerd.dispose());
     const request = (path, options) => workerd.dispatchFetch(`http://localhost/${path}`, options);
     return { request, call: async (path) => (await request(path)).json() };
