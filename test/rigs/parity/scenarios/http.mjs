@@ -86,21 +86,23 @@ async function visitTwice(serve) {
   ];
 }
 
-function visitWithStores({ serveExpress, serveFastify }, createForExpress, createForFastify) {
-  const options = {
-    secret: 'x'.repeat(32),
-    resave: false,
-    saveUninitialized: false,
-    cookie: { secure: false },
-  };
-  return Promise.all([
-    visitTwice(() => serveExpress(session({ ...options, store: createForExpress() }))),
-    visitTwice(() =>
-      serveFastify((app) =>
-        app.register(fastifyCookie).register(fastifySession, { ...options, store: createForFastify() }),
-      ),
+const SESSION_OPTIONS = {
+  secret: 'x'.repeat(32),
+  resave: false,
+  saveUninitialized: false,
+  cookie: { secure: false },
+};
+
+function visitExpress({ serveExpress }, createStore) {
+  return visitTwice(() => serveExpress(session({ ...SESSION_OPTIONS, store: createStore() })));
+}
+
+function visitFastify({ serveFastify }, createStore) {
+  return visitTwice(() =>
+    serveFastify((app) =>
+      app.register(fastifyCookie).register(fastifySession, { ...SESSION_OPTIONS, store: createStore() }),
     ),
-  ]);
+  );
 }
 
 const REPLAYED = [1, 1, 422, 2, 3, 2];
@@ -168,14 +170,14 @@ export const scenarios = [
       const [{ RedisStore }, { createClient }] = [await import('connect-redis'), await import('redis')];
       const client = await createClient({ url: await world.startRedis() }).connect();
       world.defer(() => client.destroy());
-      return visitWithStores(servers, ...twice(() => new RedisStore({ client })));
+      // @fastify/session refuses connect-redis, which lacks `compareAndSet`.
+      return [await visitExpress(servers, () => new RedisStore({ client }))];
     },
     ours: ({ cluster, ...servers }) =>
-      visitWithStores(
-        servers,
-        () => forExpress.createSessionStore(session, cluster, 'map'),
-        () => forFastify.createSessionStore(cluster, 'map'),
-      ),
-    both: twice([1, 2, 3, 1]),
+      Promise.all([
+        visitExpress(servers, () => forExpress.createSessionStore(session, cluster, 'map')),
+        visitFastify(servers, () => forFastify.createSessionStore(cluster, 'map')),
+      ]),
+    differ: [[[1, 2, 3, 1]], twice([1, 2, 3, 1])],
   },
 ];
