@@ -4,7 +4,7 @@ import module from 'node:module';
 
 // Before the CLI is loaded, whose imports an older Node.js would reject with a SyntaxError.
 await import('./node-version.js').catch((error: Error) => {
-  console.error(error.message);
+  process.stderr.write(`${error.message}\n`);
   process.exit(1);
 });
 // Later commands reuse the compiled code, above all that of TypeScript. Deno lacks the function.
