@@ -273,8 +273,8 @@ describe('a row takes the same values as a field', () => {
     ['an array with holes', Object.assign([], { 2_000_000: 1 })],
   ])('and refuses %s', (fault, value) => {
     for (const take of [copyState, encodeRowValue])
-      for (const isExact of [false, true])
-        expect(() => take(value, 'things', isExact)).toThrow(`things cannot store ${fault}`);
+      for (const rules of [1, 2, 3])
+        expect(() => take(value, 'things', rules)).toThrow(`things cannot store ${fault}`);
   });
 });
 
