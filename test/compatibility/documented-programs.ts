@@ -52,7 +52,8 @@ export async function compileDocumentedPrograms(
     const { exitCode, output } = await runCommand(join(folder, project), command);
     if (exitCode !== 0) problems.set(project, output);
   }
-  const migrations = readFileSync(join(scratch, 'docs/guide/migrations.md'), 'utf8');
+  const [guide] = globSync('docs/{guide,changes}/migrations.md', { cwd: scratch, absolute: true });
+  const migrations = readFileSync(guide!, 'utf8');
   for (const [, text = ''] of migrations.matchAll(RELEASE_BLOCK)) {
     write(join(folder, 'migrations/src/show.machine.ts'), text);
     await run('migrations', 'release');
