@@ -115,7 +115,10 @@ describe('the documentation', () => {
   // Anyone could publish under our names. The test needs git, which `npm test` must not.
   it('has no instruction that downloads Decoraft from the registry', { tags: 'slow' }, () => {
     const patterns = [
-      `(npm|pnpm|yarn|bun) (i|install|add|create|init|exec|dlx)( [-@/.a-z]+)* @?decoraft`,
+      // `decoraft@/path` names a file.
+      `(npm|pnpm|yarn|bun) (i|install|add|create|init|dlx)( [-@/.a-z]+)* @?decoraft($|[^@]|@[^/])`,
+      // `pnpm exec` only runs an installed command.
+      `((^|[^p])npm|yarn|bun) exec( [-@/.a-z]+)* @?decoraft`,
       `npx( -[-a-z]+)* (@decoraft|decoraft[@-])`,
       // Without a deployment option, `init` runs where no project exists yet. So it must follow a successful install.
       `(^|[^&] |[^ ])npx( -[-a-z]+)* decoraft init($|[^ ]| [^-]| --(react|name))`,
