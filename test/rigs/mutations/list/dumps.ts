@@ -243,8 +243,8 @@ export const DUMPS: readonly Mutation[] = [
   {
     name: 'the child of a split begins below the shown indexes',
     file: `${SOURCE}/features/placement/node/start-split.ts`,
-    find: '(info.indexOffset ?? 0)',
-    replace: '0',
+    find: 'info.lastIndex + info.indexOffset',
+    replace: 'info.lastIndex',
     test: MOVE,
     title: 'rise through a split',
   },
