@@ -57,6 +57,8 @@ const LIBRARIES = [
   '@noble/ciphers',
   '@noble/hashes',
   ...readdirSync(join(ROOT, 'node_modules/@peculiar')).map((name) => `@peculiar/${name}`),
+  // Jest in CommonJS only transforms the ES modules that a project lists, and existing lists lack this one.
+  '@rgrove/parse-xml',
   'asn1js',
   'eventemitter3',
   'reflect-metadata',
