@@ -1,6 +1,6 @@
 import { CronExpressionParser } from 'cron-parser';
 import { createTask, validate } from 'node-cron';
-import { afterEach, expect, it, vi } from 'vitest';
+import { afterEach, expect, it, onTestFinished, vi } from 'vitest';
 import { createRandom, scaled } from '../../../test/support/seeds.js';
 import { Cron } from '../src/client.js';
 import { getNextDueMs } from '../src/cron/cron-times.js';
@@ -31,6 +31,15 @@ function listDue(
 const show = (times: readonly number[]): string[] => times.map((timeMs) => new Date(timeMs).toISOString());
 
 afterEach(() => void vi.useRealTimers());
+
+it('a time zone may have a name of three letters, and needs Temporal unless it is UTC', () => {
+  const getNoonMs = (timeZone: string) => getNextDueMs({ pattern: '0 12 * * *', timeZone }, 0);
+  expect(getNoonMs('PST')).toBe(Date.UTC(1970, 0, 1, 20));
+  vi.stubGlobal('Temporal', undefined);
+  onTestFinished(() => void vi.unstubAllGlobals());
+  expect(getNoonMs('UTC')).toBe(Date.UTC(1970, 0, 1, 12));
+  expect(() => getNoonMs('Africa/Lome')).toThrow('lacks Temporal; use UTC, or an official build');
+});
 
 it('patterns and time zones are accepted as they come from configuration', () =>
   runScenario(async ({ client }) => {

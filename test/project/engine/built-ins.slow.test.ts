@@ -1,6 +1,6 @@
 /** The newest built-ins in a release: their results, and what the state does with their values. */
 import type { Replica } from 'decoraft/internal/state-machine';
-import { execFileSync } from 'node:child_process';
+import { execFileSync, spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { CollectionHandler } from '../../../packages/decoraft/src/toolkit/state-machine/fields/proxies/collections.js';
@@ -129,6 +129,12 @@ describe('Temporal', () => {
       expect(refusal).toMatch(
         /InvalidArgument: Plan.* cannot store a Temporal.PlainDate under "id"; store the text/,
       );
+  });
+
+  it('is required of the engine that loads a release with it', () => {
+    const args = ['--no-harmony-temporal', '--import=tsx', 'main.js'];
+    const { stderr } = spawnSync(process.execPath, args, { cwd: project.root, encoding: 'utf8' });
+    expect(stderr).toContain('release 1 names Temporal, which this JavaScript engine lacks');
   });
 
   it('has no clock at the top level of a module', () => {

@@ -4,7 +4,7 @@ import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { builtinModules } from 'node:module';
 import { join } from 'node:path';
-import { expect, it, vi } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { isWritingMethod } from '../../../codegen/src/read/purity/built-in-methods.js';
 import { getMethodVerdict, getVerdict } from '../../../codegen/src/read/purity/impure-apis.js';
 import { FirstEvaluation } from '../../../packages/decoraft/src/toolkit/state-machine/modules/first-evaluation.js';
@@ -86,7 +86,8 @@ it('a release replaces or lacks exactly the names that the table says', () => {
   const { adaptModule, variables } = program.globals;
   const load = (module: string) => process.getBuiltinModule(module);
   // Node.js warns when a deprecated name is read.
-  using _warnings = vi.spyOn(process, 'emitWarning').mockImplementation(() => undefined);
+  const emitWarning = vi.spyOn(process, 'emitWarning').mockImplementation(() => undefined);
+  onTestFinished(() => emitWarning.mockRestore());
   const compared = judged.filter((name) => !name.startsWith('%') && !has('unchecked')(name));
   const native = compared.map((name) => read(name, globalThis, load));
   const released = runPure(program, () =>

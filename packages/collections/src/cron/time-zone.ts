@@ -7,10 +7,10 @@ import { DAY_MS } from './cron-pattern.js';
 export class TimeZone {
   /** Resolving a name takes far longer than using the zone. */
   static readonly #known = new Map<string, TimeZone>();
-  /** `undefined` for UTC, which therefore also works in a browser without `Temporal`. */
+  /** `undefined` for UTC, which therefore also works in an engine without `Temporal`. */
   readonly #id: string | undefined;
 
-  /** @throws RangeError for an unknown name. */
+  /** @throws RangeError for an unknown name, and for all but UTC in an engine without `Temporal`. */
   static get(name: string): TimeZone {
     const zone = TimeZone.#known.get(name) ?? new TimeZone(name);
     TimeZone.#known.set(name, zone);
@@ -19,6 +19,8 @@ export class TimeZone {
 
   private constructor(timeZone: string) {
     if (timeZone === 'UTC' || timeZone === '') return;
+    if (typeof Temporal === 'undefined')
+      throw new RangeError('this JavaScript engine lacks Temporal; use UTC, or an official build of Node.js');
     // Stored jobs may have names such as `PST`, which only `Intl` resolves.
     this.#id = new Intl.DateTimeFormat('en-US', { timeZone }).resolvedOptions().timeZone;
   }

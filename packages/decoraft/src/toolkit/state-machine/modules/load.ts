@@ -3,6 +3,7 @@ import { RULES_VERSION } from '../../protocol/index.js';
 import type { StateMachine } from '../api/machine.js';
 import { runProbed } from '../realm/probes.js';
 import { setRealm } from '../realm/realm.js';
+import { NativeTemporal } from '../realm/temporal.js';
 import { type ModuleCode, runModule } from '../fields/source-lines.js';
 import { freezeAll, isMachineClass } from './contents.js';
 import { FirstEvaluation } from './first-evaluation.js';
@@ -32,7 +33,7 @@ type ReleasedClass = new (...args: never[]) => StateMachine;
  * Evaluates the modules of a release, and returns its classes. The modules live for as long as any of these does.
  *
  * @throws What a module throws. TypeError For a value that depends on the time or on random numbers.
- *   DecoraftError `SchemaMismatch` for the release of a later Decoraft.
+ *   DecoraftError `SchemaMismatch` for the release of a later Decoraft, or one that needs a missing `Temporal`.
  */
 export function loadProgram(released: ReleasedProgram): readonly ReleasedClass[] {
   return openProgram(released).classes;
@@ -45,6 +46,16 @@ export function openProgram(released: ReleasedProgram) {
     throw new DecoraftError(
       'SchemaMismatch',
       `release ${release} needs version ${rules} of the rules, but this Decoraft has ${RULES_VERSION}; upgrade Decoraft`,
+    );
+  // Some builds of Node.js lack `Temporal`. Even a package that only tests for it could compute other results there.
+  if (
+    rules >= 3 &&
+    !NativeTemporal &&
+    released.modules.some(({ code }) => /Temporal(?:Instant)?\b/.test(code))
+  )
+    throw new DecoraftError(
+      'SchemaMismatch',
+      `release ${release} names Temporal, which this JavaScript engine lacks; use an official build of Node.js`,
     );
   const { evaluation, program } = runProbed({
     where: 'the top level of a module',
