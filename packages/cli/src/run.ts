@@ -24,6 +24,9 @@ export async function run(line: readonly string[], output: Terminal): Promise<Ex
     if (!loaded) return;
     selected = loaded;
     loaded.define(command, terminal);
+    // Commander has set the defaults of options such as `--no-lock` before this hook, when the command had none.
+    for (const option of command.options)
+      if (option.negate) command.setOptionValueWithSource(option.attributeName(), true, 'default');
     command.action(async () => {
       exitCode = await loaded.run(command.args, command.opts(), terminal);
     });
