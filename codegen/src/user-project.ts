@@ -2,6 +2,7 @@
 import { compareText } from 'decoraft/internal/base';
 import { FileSystemRefreshResult, Project, type SourceFile, ts } from 'ts-morph';
 import { APPLICATION_FILE } from './emit/imports.js';
+import { addNewestLibrary, completeNewestLibrary } from './newest-library.js';
 import { readChangeTime, shareDeclarations } from './shared-declarations.js';
 
 /**
@@ -146,7 +147,7 @@ export class UserProject {
   #extendHost(host: ts.CompilerHost): ts.CompilerHost {
     return {
       ...host,
-      getSourceFile: shareDeclarations(this.project, host),
+      getSourceFile: completeNewestLibrary(shareDeclarations(this.project, host)),
       getModuleResolutionCache: () => this.#resolutions,
       hasInvalidatedResolutions: (path) => this.#misresolved.has(path),
       // The compiler omits the names whose results it takes from the last program.
@@ -175,23 +176,6 @@ export class UserProject {
     const format = ts.getImpliedNodeFormatForFile(importer, cache.getPackageJsonInfoCache(), host, options);
     return (format === ts.ModuleKind.ESNext && resolveAs(format)) || resolveAs();
   }
-}
-
-/**
- * The user's compiler may be newer than that of ts-morph, which drops a `lib` or `target` such as `es2026`. It also has an
- * older default `target`. In each of these cases, `esnext` is the closest that it has.
- */
-function addNewestLibrary(project: Project): void {
-  const { lib, target = ts.ScriptTarget.ESNext } = project.getCompilerOptions();
-  const hasDroppedLibrary = project
-    .getConfigFileParsingDiagnostics()
-    .some(({ compilerObject }) =>
-      ts.flattenDiagnosticMessageText(compilerObject.messageText, '').includes('--lib'),
-    );
-  project.compilerOptions.set({
-    target,
-    ...(lib && hasDroppedLibrary && { lib: [...lib, 'lib.esnext.d.ts'] }),
-  });
 }
 
 const createResolutionCache = () => ts.createModuleResolutionCache('/', (path) => path);

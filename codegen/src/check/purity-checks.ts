@@ -94,7 +94,8 @@ const IMPURITY_MESSAGES: Readonly<Record<ImpurityKind, ImpurityMessages>> = {
     remedy: {
       command:
         'A module computes its variables when it loads. Read the clock in the command, or in a function.',
-      query: 'Pass the time as an argument, or store `this.context.time` in a field when a command runs.',
+      query:
+        'Pass the time as an argument, or store `this.context.time` in a field when a command runs. A @qry may allow it, but its live queries then run every second: `// decoraft-allow impure-clock: REASON`.',
       hook: 'This hook may only use the state. Store the time in a command.',
       constructor:
         'Each node creates its own instance when it starts. Set the field in a command, from `this.context.time`.',
@@ -155,7 +156,7 @@ const IMPURITY_MESSAGES: Readonly<Record<ImpurityKind, ImpurityMessages>> = {
     describe: 'depends on data about languages and time zones, which changes between versions of Node.js',
     remedy: {
       ...forAllRoles(
-        'To use a time zone, convert in the client or in a service, and pass milliseconds since 1970: packages such as Luxon use the same data. UTC and fixed offsets are safe. Compare strings with < and >, and format values in the client.',
+        'To use a time zone, convert in the client or in a service, and pass milliseconds since 1970: packages such as Luxon use the same data. A literal "UTC" or "+02:00" is safe. Compare strings with < and >, and format values in the client.',
       ),
       query:
         'Return the plain value, and convert or format it in the client. Compare strings with < and >. In a @qry that no command or workflow calls, you may allow it: `// decoraft-allow impure-locale: only shown`.',

@@ -14,7 +14,7 @@ const NAMES =
 const ZONE_NAMES = /^(?:timeZone|relativeTo|calendar(?:Like)?)$/;
 
 /** UTC, a fixed offset or the ISO calendar, or a date and time that has at most one of these in brackets. */
-const FIXED_TEXT = /^(?:UTC|iso8601|[\d+-][^[]*(?:\[(?:UTC|[+-][\d:]+)\])?)$/i;
+const FIXED_TEXT = /^(?:(?:Etc\/)?(?:UTC|GMT)|iso8601|[\d+-][^[]*(?:\[(?:UTC|[+-][\d:]+)\])?)$/i;
 
 export function usesZoneRules(call: ts.CallExpression | ts.NewExpression, symbols: Symbols): boolean {
   if (!call.arguments?.length || !NAMES.test(getNameNode(call.expression).getText())) return false;
@@ -35,7 +35,12 @@ function mayNameZone(type: ts.Type, takesZone: boolean, symbols: Symbols): boole
   if (type.isStringLiteral()) return takesZone && !FIXED_TEXT.test(type.value);
   if (type.flags & ts.TypeFlags.Undefined) return false;
   if (type.flags & ts.TypeFlags.Any || symbols.isPrimitiveType(type)) return takesZone;
-  const properties = type.getProperties().filter(({ name }) => ZONE_NAMES.test(name));
+  // Each type such as `PlainDateLike` has an optional calendar, which its users hardly ever pass.
+  const properties = type
+    .getProperties()
+    .filter(
+      ({ flags, name }) => ZONE_NAMES.test(name) && !(name === 'calendar' && flags & ts.SymbolFlags.Optional),
+    );
   return properties.some((property) => mayNameZone(getWrittenType(property, symbols), true, symbols));
 }
 
