@@ -29,22 +29,24 @@ export const combine: (set: Set<number>, method: string, other: ReadonlySetLike<
   'plan.machine.ts': `import { cmd, qry, StateMachine, table } from 'decoraft';
 import crypto from 'node:crypto';
 import * as wholeCrypto from 'node:crypto';
-import { styleText } from 'node:util';
+import util, { styleText } from 'node:util';
 import { combine, format, toRawJson } from './texts.js';
-const GRACE = Temporal.Duration.from({ months: 1 });
+const getGrace = () => Temporal.Duration.from({ months: 1 });
 export class Plan extends StateMachine {
   static override readonly access = () => true;
   private anything: unknown;
   private lists = new Map<string | number, string[]>();
   private numbers = new Set<number>();
   private readonly rows = table<string, unknown>();
-  @cmd renew(day: string): string { return Temporal.PlainDate.from(day).add(GRACE).toString(); }
+  @cmd renew(day: string): string { return Temporal.PlainDate.from(day).add(getGrace()).toString(); }
   @cmd readClock(): string[] {
     const { Now } = Temporal;
     return [Now.instant(), Now.zonedDateTimeISO(), Now.plainDateTimeISO(), Now.plainDateISO(), Now.plainTimeISO('+02:00'), Now.timeZoneId()].map(String);
   }
   @qry show(date: Date): string[] { return format(date); }
   @cmd style(): string[] { return [styleText('red', 'a'), styleText('red', 'a', { validateStream: false })]; }
+  @cmd print(): string { this.numbers.add(1); this.lists.set('a', ['b']); return util.format('%s %O', this.numbers, this.lists); }
+  @cmd storeIterator(): void { this.anything = this.numbers.values(); }
   @cmd createIds(): string[] { return [crypto.randomUUIDv7(), wholeCrypto.randomUUIDv7()]; }
   @cmd hash(text: string): string { return crypto.createHash('sha256').update(text).digest('hex'); }
   @cmd store(kind: string, place: string): void {
@@ -80,6 +82,7 @@ import { format } from './texts.js';
 const plan = testMachine(entities(loadRelease(Plan, 1))).get('a');
 const attempt = (call) => { try { return call(); } catch ({ code, message }) { return code + ' ' + message; } };
 const refusals = ['raw', 'day'].flatMap((kind) => ['field', 'row'].map((place) => attempt(() => plan.store(kind, place))));
+refusals.push(attempt(plan.storeIterator));
 console.log(JSON.stringify({ shown: plan.show(new Date(0)), own: format(new Date(0)), clock: plan.readClock(), styled: plan.style(), ids: plan.createIds(), refusals }));`,
 };
 
@@ -125,7 +128,7 @@ describe('Temporal', () => {
   });
 
   it('cannot be stored, and the refusal says to store the text', () => {
-    for (const refusal of home.refusals.slice(2))
+    for (const refusal of home.refusals.slice(2, 4))
       expect(refusal).toMatch(
         /InvalidArgument: Plan.* cannot store a Temporal.PlainDate under "id"; store the text/,
       );
@@ -146,6 +149,14 @@ describe('Temporal', () => {
 it('raw JSON cannot be stored, because its copy would give other JSON', () => {
   for (const refusal of home.refusals.slice(0, 2))
     expect(refusal).toMatch(/InvalidArgument: Plan.* cannot store raw JSON under "id"; store its text/);
+});
+
+it('a stored iterator is refused with the way to its values', () => {
+  expect(home.refusals[4]).toContain('an iterator under "anything"; store the result of its toArray()');
+});
+
+it('util.format shows the values of the state, and not their proxies', () => {
+  expect(log.call('plans.print', 'printed')).toBe("Set(1) { 1 } Map(1) { 'a' => [ 'b' ] }");
 });
 
 it('a styled text does not depend on the terminal', () => {

@@ -36,11 +36,12 @@ export function createFault(
 
 /**
  * Finds an object whose content only the engine can read. Version 3 of the rules checks this first. Earlier rules store
- * raw JSON as a plain object, and refuse `Temporal` with the remedy for any class.
+ * raw JSON as a plain object, and refuse the others with the remedy for any class.
  */
 export function findOpaqueValue(object: object, key: unknown): Fault | undefined {
   if (JSON.isRawJSON(object))
     return createFault('raw JSON', key, 'store its text, and call JSON.rawJSON(text) when you need the JSON');
+  if (object instanceof Iterator) return createFault('an iterator', key, 'store the result of its toArray()');
   const name = getDataKind(object) ? undefined : findTemporalClass(object);
   if (name === undefined) return undefined;
   return createFault(

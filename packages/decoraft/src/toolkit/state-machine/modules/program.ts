@@ -25,6 +25,7 @@ import { createConsoleMethods } from './console.js';
 import { createLoadingSources, type FirstEvaluation } from './first-evaluation.js';
 import { assignLifetimes } from './lifetimes.js';
 import { Scope } from './scope.js';
+import { createUtilMembers } from './util.js';
 import { type Lifetime, type Statement, Variable } from './variables.js';
 import { CallContext } from '../realm/context.js';
 
@@ -65,7 +66,10 @@ export class Program implements Realm {
       write: (property, value) => (this.#findGlobal(property, true)!.value = value),
     };
     const isRepeating = (): boolean => findScopeSlot(this)?.first !== undefined;
-    this.globals = createGlobals(rules, changes, createConsoleMethods(isRepeating));
+    this.globals = createGlobals(rules, changes, {
+      console: createConsoleMethods(isRepeating),
+      util: createUtilMembers(),
+    });
   }
 
   /** Returns the same object for the module that declares a variable, and for all that import it. */

@@ -32,7 +32,10 @@ const ENUMERABLE_GLOBALS =
 /** The members that replace those of the process, in addition to its clock and its random numbers. */
 type Replacements = Partial<Record<'console' | 'crypto' | 'os' | 'process' | 'Temporal' | 'util', Members>>;
 
-function getReplacements(rules: number, console: Members): Replacements {
+/** The members that turn values into texts. They copy the proxies of the state, which this folder does not import. */
+type Printers = Record<'console' | 'util', Members>;
+
+function getReplacements(rules: number, { console, util }: Printers): Replacements {
   return {
     ...(rules >= 2 && {
       // Even the console belongs to the rules: copying its arguments counts as a read, which changes the digest.
@@ -43,21 +46,14 @@ function getReplacements(rules: number, console: Members): Replacements {
     }),
     ...(rules >= 3 && {
       crypto: LATER_CRYPTO,
-      util: { styleText },
+      util,
       ...(NativeTemporal && { Temporal: { Now: copy(NativeTemporal.Now, NOW) } }),
     }),
   };
 }
 
-/** A release has no terminal, so a text only gets its colours with `validateStream: false`. */
-function styleText(format: never, text: string, options?: { readonly validateStream?: boolean }): string {
-  const styled = process.getBuiltinModule('node:util').styleText(format, text, { validateStream: false });
-  return options?.validateStream === false ? styled : text;
-}
-
-/** @param consoleMethods Replace the methods that print, from version 2 of the rules on. */
-export function createGlobals(rules: number, changes: GlobalChanges, consoleMethods: Members): Globals {
-  const replacements = getReplacements(rules, consoleMethods);
+export function createGlobals(rules: number, changes: GlobalChanges, printers: Printers): Globals {
+  const replacements = getReplacements(rules, printers);
   const crypto = overlay(globalThis.crypto, WEB_CRYPTO);
   const performance = overlay(globalThis.performance, { now, timeOrigin: 0 });
   const processMembers = {
