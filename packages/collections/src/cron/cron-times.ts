@@ -36,9 +36,14 @@ export function toSchedule(pattern: unknown, timeZone: unknown): CronSchedule {
 /**
  * Returns the first due time after `afterMs`; `undefined` if there is none.
  *
- * @throws DecoraftError `InvalidArgument` for an invalid pattern or time zone.
+ * @throws DecoraftError `InvalidArgument` for an invalid pattern or time zone, and for all zones but UTC without `Temporal`.
  */
 export function getNextDueMs({ pattern, timeZone }: CronSchedule, afterMs: number): number | undefined {
+  if (typeof Temporal === 'undefined' && (timeZone || 'UTC') !== 'UTC')
+    throw new DecoraftError(
+      'InvalidArgument',
+      `time zone '${timeZone}': this JavaScript engine lacks Temporal; use UTC, or an official build of Node.js`,
+    );
   try {
     const parsed = new CronPattern(pattern);
     const find = parsed.isEveryHour ? findNextInterval : findNextTimeOfDay;

@@ -10,7 +10,7 @@ export class TimeZone {
   /** `undefined` for UTC, which therefore also works in an engine without `Temporal`. */
   readonly #id: string | undefined;
 
-  /** @throws RangeError for an unknown name, and for all but UTC in an engine without `Temporal`. */
+  /** @throws RangeError for an unknown name. */
   static get(name: string): TimeZone {
     const zone = TimeZone.#known.get(name) ?? new TimeZone(name);
     TimeZone.#known.set(name, zone);
@@ -19,8 +19,6 @@ export class TimeZone {
 
   private constructor(timeZone: string) {
     if (timeZone === 'UTC' || timeZone === '') return;
-    if (typeof Temporal === 'undefined')
-      throw new RangeError('this JavaScript engine lacks Temporal; use UTC, or an official build of Node.js');
     // Stored jobs may have names such as `PST`, which only `Intl` resolves.
     this.#id = new Intl.DateTimeFormat('en-US', { timeZone }).resolvedOptions().timeZone;
   }
