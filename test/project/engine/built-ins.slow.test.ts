@@ -116,6 +116,12 @@ describe('Temporal', () => {
     expect(log.call('plans.renew', 'a', '2030-01-31')).toBe('2030-02-28');
   });
 
+  it('refuses a text that chooses another calendar, which the program may still read', () => {
+    expect(log.call('plans.renew', 'a', '2030-01-31[u-ca=iso8601]')).toBe('2030-02-28');
+    expect(log.call('plans.renew', 'a', '2030-01-31[u-ca=chinese]')).toBe('CommandRejected');
+    expect(Temporal.PlainDate.from('2030-01-31[u-ca=chinese]').calendarId).toBe('chinese');
+  });
+
   it('has the time of the command, in UTC', () => {
     const midnight = '2030-01-01T00:00:00';
     const expected = [`${midnight}Z`, `${midnight}+00:00[UTC]`, midnight, '2030-01-01', '02:00:00', 'UTC'];

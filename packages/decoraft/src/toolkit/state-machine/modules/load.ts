@@ -33,7 +33,7 @@ type ReleasedClass = new (...args: never[]) => StateMachine;
  * Evaluates the modules of a release, and returns its classes. The modules live for as long as any of these does.
  *
  * @throws What a module throws. TypeError For a value that depends on the time or on random numbers.
- *   DecoraftError `SchemaMismatch` for the release of a later Decoraft, or one that needs a missing `Temporal`.
+ *   DecoraftError `SchemaMismatch` for the release of a later Decoraft; `Unimplemented` if it needs a missing `Temporal`.
  */
 export function loadProgram(released: ReleasedProgram): readonly ReleasedClass[] {
   return openProgram(released).classes;
@@ -54,7 +54,7 @@ export function openProgram(released: ReleasedProgram) {
     released.modules.some(({ code }) => /Temporal(?:Instant)?\b/.test(code))
   )
     throw new DecoraftError(
-      'SchemaMismatch',
+      'Unimplemented',
       `release ${release} names Temporal, which this JavaScript engine lacks; use an official build of Node.js`,
     );
   const { evaluation, program } = runProbed({

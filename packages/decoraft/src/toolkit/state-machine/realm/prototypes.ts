@@ -1,7 +1,7 @@
 /** Exchanges the members of built-in objects that depend on the time zone, the locale or the memory of the process. */
 import { createUtcMethods, NativeDate } from './dates.js';
 import { createLocaleCompare, createLocaleMethods } from './locale.js';
-import { createLocaleString, TEMPORAL_CLASSES } from './temporal.js';
+import { createTemporalMethods } from './temporal.js';
 
 /** Libraries reach these through instances too, as in `new date.constructor(text)`. */
 interface Constructors {
@@ -62,9 +62,8 @@ function createExchange(): Exchange {
     localize(String.prototype, 'toLocaleLowerCase', 'toLocaleUpperCase'),
     localize(Number.prototype, 'toLocaleString'),
     localize(BigInt.prototype, 'toLocaleString'),
+    ...createTemporalMethods(),
   ];
-  for (const type of TEMPORAL_CLASSES.values())
-    groups.push([type.prototype, { toLocaleString: createLocaleString(type) }]);
   // A small Buffer is otherwise a view of a pool, so `Buffer.from(text).buffer` would have other data of the process.
   if (typeof Buffer === 'function')
     groups.push([Buffer, { poolSize: 0, allocUnsafe: allocateZeros, allocUnsafeSlow: allocateZeros }]);

@@ -7,7 +7,7 @@ import { localizeMethod, type Method } from './locale.js';
 export const NativeTemporal = globalThis.Temporal as typeof Temporal | undefined;
 
 /** The classes by their names, such as `PlainDate`. */
-export const TEMPORAL_CLASSES: ReadonlyMap<string, Function> = new Map(
+const TEMPORAL_CLASSES: ReadonlyMap<string, Function> = new Map(
   Object.getOwnPropertyNames(NativeTemporal ?? {})
     .map((name) => [name, Reflect.get(NativeTemporal!, name)] as const)
     .filter(([, member]) => typeof member === 'function'),
@@ -34,13 +34,39 @@ export const NOW: typeof Temporal.Now = {
   plainTimeISO: (zone) => zonedDateTimeISO(zone).toPlainTime(),
 };
 
-/** Returns a replacement for `toLocaleString` of one of the {@link TEMPORAL_CLASSES}. */
-export function createLocaleString({ name, prototype }: Function): Method {
-  const native: Method = prototype.toLocaleString;
-  // A `ZonedDateTime` has its own zone, and throws if the options name one.
-  const localized = localizeMethod(native, name !== 'ZonedDateTime');
+/** Returns replacements for the members of the {@link TEMPORAL_CLASSES}, by the objects that own them. */
+export function createTemporalMethods(): (readonly [owner: object, methods: object])[] {
+  return [...TEMPORAL_CLASSES.values()].flatMap((type) => {
+    const { toLocaleString } = type.prototype;
+    // A `ZonedDateTime` has its own zone, and throws if the options name one.
+    const localized = localizeMethod(toLocaleString, type.name !== 'ZonedDateTime');
+    const groups: (readonly [object, object])[] = [
+      [type.prototype, { toLocaleString: selectByRules(toLocaleString, localized) }],
+    ];
+    const from: Method = Reflect.get(type, 'from');
+    if ('calendarId' in type.prototype)
+      groups.push([type, { from: selectByRules(from, refuseCalendars(from)) }]);
+    return groups;
+  });
+}
+
+/** Earlier rules reach the classes through `toTemporalInstant()`. Their logs have the results of the native method. */
+function selectByRules(native: Method, replacement: Method): Method {
   return function (...args) {
-    // Earlier rules reach these classes through `toTemporalInstant()`. Their logs have the texts of the native method.
-    return (getRunningRules() >= 3 ? localized : native).apply(this, args);
+    return (getRunningRules() >= 3 ? replacement : native).apply(this, args);
+  };
+}
+
+/**
+ * A caller could choose the calendar through a text. Its data may differ between nodes. And counting the months of a
+ * lunar calendar can take minutes in one native call, which no time limit can stop.
+ */
+function refuseCalendars(from: Method): Method {
+  return (item, options) => {
+    const value = from(item, options) as { readonly calendarId: string };
+    if (typeof item !== 'string' || value.calendarId === 'iso8601') return value;
+    throw new RangeError(
+      `a machine only reads texts of the ISO calendar, got one with [u-ca=${value.calendarId}]; remove that annotation`,
+    );
   };
 }
