@@ -6,7 +6,7 @@ import { beforeEach, expect, it, onTestFinished, vi } from 'vitest';
 import { Project } from '../../project/project.js';
 import { describeState, getRulesRecording, openReplica, type RulesRecording } from './recording.js';
 
-/** Has the calls whose effects version 3 has changed, as version 2 runs them. */
+/** A log under version 2, with the calls whose effects differ in version 3. */
 const BEFORE_THIRD = '2-before-3';
 
 const read = (rules: number | string) =>

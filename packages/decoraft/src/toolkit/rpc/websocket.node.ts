@@ -7,7 +7,7 @@ import type * as ClientTls from './security/client-tls.js';
 import type { PrepareSocket, WebSocketConstructor, WebSocketOptions } from './websocket-dialer.js';
 
 /**
- * The WebSocket of `ws`, because that of Node.js takes neither limits nor a socket of ours.
+ * The WebSocket of `ws`, because that of Node.js takes neither limits nor our own socket.
  *
  * Masks frames with zeros, which costs nothing on either side. Unpredictable masks keep scripts of a web page
  * from choosing the bytes that a proxy sees (RFC 6455, section 10.3); a Node program can open sockets and
