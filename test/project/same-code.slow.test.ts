@@ -153,10 +153,8 @@ it('a new query works as soon as the last member has it', async () => {
   let program = await create('generate');
   const cluster = await VirtualCluster.start({}, { machines: () => ({ meter: new program.Meter() }) });
   onTestFinished(() => cluster.close());
-  // The group must have agreed on the old build.
-  await cluster.until('all members have the first entries', () =>
-    ['a', 'b', 'c'].every((id) => cluster.node(id).appliedIndex > 0),
-  );
+  // A command makes the group agree on the old build.
+  await cluster.during(call(await cluster.connect(), 'meter').run('add', 1));
   await cluster.pass(500, 50);
   project.replace(FILE, '@qry show', '@qry one(): number { return 1; } @qry show');
   await project.decoraft('generate');
