@@ -79,9 +79,8 @@ describe.each(RELEASED)('the recording of $version', { timeout: LIMIT_MS }, ({ v
   });
 
   // This version was recorded with a Node.js on which today's build does not run.
-  it.runIf(version === '1.0.0-rc.6')(
-    'names the way to restore its backup if a call has another result',
-    async () => {
+  if (version === '1.0.0-rc.6')
+    it('names the way to restore its backup if a call has another result', async () => {
       const { deployment, site } = await deploy('backup');
       writeFileSync(project.path('other-engine.js'), OTHER_ENGINE);
       const target = ['--to', join(site, 'a'), '--id', 'a', '--address', deployment.nodes[0]!.address];
@@ -99,8 +98,7 @@ describe.each(RELEASED)('the recording of $version', { timeout: LIMIT_MS }, ({ v
       ).rejects.toThrow(
         /Node\.js: (\S+) then, .* restore the backup with Decoraft 1\.0\.0-rc\.6 and Node\.js \1;/s,
       );
-    },
-  );
+    });
 
   it('has a backup that is verified and restored', async () => {
     const { decoraft, deployment, site } = await deploy('backup');
