@@ -1,12 +1,11 @@
 /** The members of `node:util` that a release replaces, from version 3 of the rules on. */
-import type * as Util from 'node:util';
 import { copyGraph } from '../fields/object-graph.js';
 
 /** Returns none in a browser, where the simulator also runs. */
 export function createUtilMembers(): Record<string, unknown> {
   const util = globalThis.process?.getBuiltinModule?.('node:util');
   if (!util) return {};
-  const styleText: typeof Util.styleText = (format, text, options) => {
+  const styleText: typeof util.styleText = (format, text, options) => {
     // A release has no terminal. The call still checks the arguments.
     const styled = util.styleText(format, text, { validateStream: false });
     return options?.validateStream === false ? styled : text;
