@@ -38,7 +38,7 @@ export class Plan extends StateMachine {
   private lists = new Map<string | number, string[]>();
   private numbers = new Set<number>();
   private readonly rows = table<string, unknown>();
-  @cmd renew(day: string): string { return Temporal.PlainDate.from(day).add(getGrace()).toString(); }
+  @cmd renew(day: string | { year: number; month: number; day: number; calendar?: string }): string { return Temporal.PlainDate.from(day).add(getGrace()).toString(); }
   @cmd readClock(): string[] {
     const { Now } = Temporal;
     return [Now.instant(), Now.zonedDateTimeISO(), Now.plainDateTimeISO(), Now.plainDateISO(), Now.plainTimeISO('+02:00'), Now.timeZoneId()].map(String);
@@ -116,9 +116,12 @@ describe('Temporal', () => {
     expect(log.call('plans.renew', 'a', '2030-01-31')).toBe('2030-02-28');
   });
 
-  it('refuses a text that chooses another calendar, which the program may still read', () => {
+  it('refuses an input that chooses another calendar, which the program may still read', () => {
     expect(log.call('plans.renew', 'a', '2030-01-31[u-ca=iso8601]')).toBe('2030-02-28');
     expect(log.call('plans.renew', 'a', '2030-01-31[u-ca=chinese]')).toBe('CommandRejected');
+    const day = { year: 2030, month: 1, day: 1 };
+    expect(log.call('plans.renew', 'a', day)).toBe('2030-02-01');
+    expect(log.call('plans.renew', 'a', { ...day, calendar: 'chinese' })).toBe('CommandRejected');
     expect(Temporal.PlainDate.from('2030-01-31[u-ca=chinese]').calendarId).toBe('chinese');
   });
 

@@ -58,15 +58,15 @@ function selectByRules(native: Method, replacement: Method): Method {
 }
 
 /**
- * A caller could choose the calendar through a text. Its data may differ between nodes. And counting the months of a
+ * A caller could choose the calendar through a text or an object. Its data may differ between nodes. And counting the months of a
  * lunar calendar can take minutes in one native call, which no time limit can stop.
  */
 function refuseCalendars(from: Method): Method {
   return (item, options) => {
     const value = from(item, options) as { readonly calendarId: string };
-    if (typeof item !== 'string' || value.calendarId === 'iso8601') return value;
+    if (value.calendarId === 'iso8601') return value;
     throw new RangeError(
-      `a machine only reads texts of the ISO calendar, got one with [u-ca=${value.calendarId}]; remove that annotation`,
+      `a machine only reads dates of the ISO calendar, got ${value.calendarId}; remove the [u-ca=…] or the calendar`,
     );
   };
 }
