@@ -40,14 +40,17 @@ function stepDownWithoutQuorum(state: RaftState): void {
   becomeFollower(state, state.term, NO_NODE);
 }
 
-/** Runs when a ready is taken, so that a tick and the reads of the same turn share one round. */
+/**
+ * Runs when a ready is taken, so that a tick and the reads of the same turn share one round. A round only for reads
+ * omits the learners, whose responses confirm nothing.
+ */
 export function sendHeartbeats(state: RaftState): void {
-  if (!state.heartbeatIsDue) return;
+  const includesLearners = state.heartbeatIsDue;
   state.heartbeatIsDue = false;
   startLeaseRound(state);
   const readSequence = state.leaseRounds.at(-1)?.sequence ?? state.readRounds.at(-1)?.sequence ?? 0;
   for (const [to, { match }] of state.tracker.progress) {
-    if (to === state.id) continue;
+    if (to === state.id || !(includesLearners || state.tracker.isVoter(to))) continue;
     // Entries above `match` may differ from the committed ones.
     const commit = toIndex(Math.min(match, state.log.committed));
     const commitTerm = state.log.term(commit) ?? toTerm(0);

@@ -28,11 +28,9 @@ export function hasReady(state: RaftState): boolean {
  * shares them.
  */
 export function takeReady(state: RaftState): Ready {
-  if (state.role === 'leader') {
-    sendAppends(state);
-    serveReads(state);
-  }
-  sendHeartbeats(state);
+  if (state.role === 'leader') sendAppends(state);
+  const hasBegunRound = serveReads(state);
+  if (hasBegunRound || state.heartbeatIsDue) sendHeartbeats(state);
   const { messages, readStates, responses } = state;
   const softState = softStateChanged(state) ? { role: state.role, leader: state.leader } : undefined;
   const committedEntries = state.log.takeCommitted();

@@ -25,6 +25,7 @@ import { type RaftOptions, resolveRaftSettings } from './options.js';
 import { advance, hasReady, takeReady } from './outbox.js';
 import { propose } from './proposals.js';
 import {
+  findConfirmedIndex,
   handleReadIndexRequest,
   handleReadIndexResponse,
   readIndex,
@@ -65,6 +66,8 @@ import { observeTerm } from './terms.js';
  * - Leases start when a round is sent, end with a leadership transfer for the rest of the term, and are
  *   protected by servers that grant no votes right after their start (`lease.ts`); etcd relies on
  *   check-quorum alone.
+ * - A request for a read index confirms its own read if its sender and the leader are a quorum, and learners
+ *   receive no heartbeats for reads (`reads.ts`).
  * - A follower rejects proposals; forwarding them is left to the driver.
  * - There are no messages to storage threads: several readies may be outstanding instead.
  * - Candidates and heartbeats of an earlier term always receive a response, even without pre-vote and
@@ -137,6 +140,11 @@ export class Raft {
    */
   readIndex(context: number, proof: ReadProof = 'round'): boolean {
     return readIndex(this.#state, { context, proof });
+  }
+
+  /** The result of {@link readIndex} if it needs no message, because this leader is the only voter. */
+  get ownReadIndex(): Index | undefined {
+    return findConfirmedIndex(this.#state, this.#state.id);
   }
 
   /**

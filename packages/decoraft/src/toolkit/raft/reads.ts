@@ -1,4 +1,4 @@
-import { type Index, NO_NODE } from './entry.js';
+import { type Index, NO_NODE, type NodeId } from './entry.js';
 import { hasLease } from './lease.js';
 import type { ReadIndexRequest, ReadIndexResponse } from './message.js';
 import { createEnvelope, type PendingRead, type RaftState } from './state.js';
@@ -9,13 +9,13 @@ const MAX_PENDING_READS = 4096;
 type ReadRequest = Omit<PendingRead, 'from'>;
 
 /**
- * Requests the index at which a read is linearizable (thesis §6.4). A leader queues the read; a follower
- * sends it to its leader.
+ * Requests the index at which a read is linearizable (thesis §6.4). A follower sends the request to its
+ * leader.
  *
  * @returns False if no leader is known, or if too many reads are pending.
  */
 export function readIndex(state: RaftState, request: ReadRequest): boolean {
-  if (state.role === 'leader') return queueRead(state, { ...request, from: state.id });
+  if (state.role === 'leader') return acceptRead(state, { ...request, from: state.id });
   if (state.leader === NO_NODE) return false;
   state.messages.push({ kind: 'read-index-request', ...createEnvelope(state, state.leader), ...request });
   return true;
@@ -23,7 +23,7 @@ export function readIndex(state: RaftState, request: ReadRequest): boolean {
 
 export function handleReadIndexRequest(state: RaftState, { context, from, proof }: ReadIndexRequest): void {
   if (state.role !== 'leader') return;
-  if (!queueRead(state, { context, from, proof })) {
+  if (!acceptRead(state, { context, from, proof })) {
     state.logger.log('warn', `rejected a follower's read: ${MAX_PENDING_READS} reads are pending`, { from });
   }
 }
@@ -32,20 +32,42 @@ export function handleReadIndexResponse(state: RaftState, { context, index }: Re
   state.readStates.push({ context, index });
 }
 
-function queueRead(state: RaftState, read: PendingRead): boolean {
+/**
+ * Returns the read index for a request of `from` if that needs no round of heartbeats: the leader and `from` are a
+ * quorum. Both were still in this term after the read had begun, so no later leader had been elected by then.
+ *
+ * A request proves this only for its own read. It may have been delayed, and other reads may have begun after it was sent.
+ */
+export function findConfirmedIndex(state: RaftState, from: NodeId): Index | undefined {
+  if (!hasCommittedInTerm(state)) return undefined;
+  return state.tracker.isQuorum((id) => id === state.id || id === from) ? state.log.committed : undefined;
+}
+
+/**
+ * Until a leader has committed an entry of its own term, it does not know how far its predecessors committed, and
+ * reads stay queued (§8; etcd #7331).
+ */
+function hasCommittedInTerm({ log, role, termStartIndex }: RaftState): boolean {
+  return role === 'leader' && log.committed >= termStartIndex;
+}
+
+/** Releases a read that its request confirms, and queues any other. Returns false if too many are pending. */
+function acceptRead(state: RaftState, read: PendingRead): boolean {
+  const index = findConfirmedIndex(state, read.from);
+  if (index !== undefined) {
+    release(state, index, [read]);
+    return true;
+  }
   const pending = state.readRounds.reduce((sum, { reads }) => sum + reads.length, state.waitingReads.length);
   if (pending >= MAX_PENDING_READS) return false;
   state.waitingReads.push(read);
   return true;
 }
 
-/**
- * Whether any queued read can make progress now. Until a leader has committed an entry of its own term, it
- * does not know how far its predecessors committed, and reads stay queued (§8; etcd #7331).
- */
+/** Whether any queued read can make progress now. */
 export function canServeReads(state: RaftState): boolean {
-  const { log, termStartIndex, role, waitingReads } = state;
-  if (role !== 'leader' || waitingReads.length === 0 || log.committed < termStartIndex) return false;
+  const { waitingReads } = state;
+  if (waitingReads.length === 0 || !hasCommittedInTerm(state)) return false;
   return canBeginRound(state) || (hasLease(state) && waitingReads.some(acceptsLease));
 }
 
@@ -61,15 +83,21 @@ function acceptsLease({ proof }: PendingRead): boolean {
   return proof === 'lease';
 }
 
-/** Releases reads that the lease confirms, and starts a round of heartbeats for all others. */
-export function serveReads(state: RaftState): void {
-  if (!canServeReads(state)) return;
+/**
+ * Releases reads that the lease confirms, and begins a round for all others.
+ *
+ * @returns Whether a round has begun, whose heartbeats the caller must send.
+ */
+export function serveReads(state: RaftState): boolean {
+  if (!canServeReads(state)) return false;
   if (hasLease(state)) {
     const leased = state.waitingReads.filter(acceptsLease);
     state.waitingReads = state.waitingReads.filter((read) => !acceptsLease(read));
     release(state, state.log.committed, leased);
   }
-  if (state.waitingReads.length > 0 && canBeginRound(state)) beginRound(state);
+  if (state.waitingReads.length === 0 || !canBeginRound(state)) return false;
+  beginRound(state);
+  return true;
 }
 
 function beginRound(state: RaftState): void {
@@ -78,7 +106,6 @@ function beginRound(state: RaftState): void {
   state.readRoundsBegun++;
   const sequence = ++state.readSequence;
   state.readRounds.push({ sequence, index: log.committed, reads });
-  state.heartbeatIsDue = true;
   const own = state.tracker.progress.get(state.id);
   if (own) own.readSequence = sequence;
   // A single-voter group needs no responses.

@@ -17,8 +17,8 @@ import type { ReadState, Ready, Role, SoftState } from './ready.js';
 import { Tracker } from './tracker.js';
 
 /**
- * How a read confirms that this leader has not been replaced. `round`: a round of heartbeats sent after the
- * read arrived. `lease`: the leader's lease, or a round if there is no lease.
+ * How a read confirms that this leader has not been replaced. `round`: messages that a quorum has sent after the
+ * read arrived, usually in a round of heartbeats. `lease`: the leader's lease, or `round` if there is no lease.
  */
 export type ReadProof = 'round' | 'lease';
 
@@ -107,7 +107,7 @@ export interface RaftState {
   missingIndex: Index;
   /** On a leader: ticks since its last heartbeat. */
   heartbeatElapsed: number;
-  /** On a leader: whether the next ready sends a round of heartbeats. */
+  /** On a leader: whether the next ready sends heartbeats to all members. */
   heartbeatIsDue: boolean;
   /** On a leader: the index of its first entry. Entries from here on belong to its term. */
   termStartIndex: Index;

@@ -93,9 +93,14 @@ export class Tracker {
 
   /** Whether a majority of each half has responded since the last call (thesis §6.2). */
   takeQuorumActive(self: NodeId): boolean {
-    const result = this.#voteResult((id) => this.progress.get(id)?.recentlyActive === true);
+    const isActive = this.isQuorum((id) => this.progress.get(id)?.recentlyActive === true);
     for (const [id, progress] of this.progress) progress.recentlyActive = id === self;
-    return result === 'won';
+    return isActive;
+  }
+
+  /** Whether the selected servers include a majority of each half. */
+  isQuorum(isSelected: (id: NodeId) => boolean): boolean {
+    return this.#voteResult(isSelected) === 'won';
   }
 
   #reached(valueOf: (id: NodeId) => number): number {

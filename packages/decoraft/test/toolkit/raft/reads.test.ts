@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import type { Message } from '../../../src/toolkit/raft/index.js';
 import { Cluster, to } from './support/cluster.js';
+import { configurationFrom } from './support/configuration-text.js';
 import { parseMessage } from './support/message-text.js';
 
 const getKinds = (messages: readonly Message[]): readonly string[] =>
@@ -134,5 +135,55 @@ describe('reads (thesis §6.4)', () => {
     leader.raft.readIndex(2);
     cluster.settle();
     expect(leader.reads).toEqual([{ context: 2, index: 2 }]);
+  });
+});
+
+describe('a request for a read index', () => {
+  /** Delivers the request of a server to the leader `a`, and returns what the leader sends. */
+  function request(cluster: Cluster, from: string): readonly string[] {
+    cluster.server(from).raft.readIndex(1);
+    cluster.work(from);
+    cluster.deliver();
+    return getKinds(cluster.server('a').take().messages);
+  }
+
+  test.each([
+    ['a b', 'b', ['read-index-response b']],
+    ['a b c', 'b', ['read-index-response b']],
+    ['a learners b', 'b', ['read-index-response b']],
+    ['a b c & a b d', 'b', ['read-index-response b']],
+    ['a b c & a b d', 'c', ['heartbeat b', 'heartbeat c', 'heartbeat d']],
+    ['a b c & a b d', 'd', ['heartbeat b', 'heartbeat c', 'heartbeat d']],
+    ['a b c d', 'b', ['heartbeat b', 'heartbeat c', 'heartbeat d']],
+    ['a b c learners d', 'd', ['heartbeat b', 'heartbeat c']],
+  ])('in %s, from %s, makes the leader send %j', (members, from, sent) => {
+    const cluster = new Cluster(['a', 'b', 'c', 'd'], { configuration: configurationFrom(members) });
+    cluster.elect('a');
+    expect(request(cluster, from)).toEqual(sent);
+  });
+
+  test('that was delayed past a transfer confirms its own read, but no later read of the former leader', () => {
+    const cluster = new Cluster(['a', 'b', 'c']);
+    const former = cluster.elect('a');
+    cluster.server('b').raft.readIndex(1);
+    cluster.work('b');
+    const [delayed] = cluster.pick();
+    former.raft.transferLeadership(cluster.server('c').id);
+    cluster.work('a');
+    cluster.deliver();
+    cluster.settle(['a']);
+    expect(cluster.server('c').status).toMatchObject({ role: 'leader', commit: 2 });
+    former.raft.readIndex(2);
+    former.raft.step(delayed!);
+    const { messages, readStates } = former.take();
+    expect(messages[0]).toMatchObject({ kind: 'read-index-response', context: 1, index: 1 });
+    expect(readStates).toEqual([]);
+  });
+
+  test('of a voter that has entered a later term deposes the leader', () => {
+    const cluster = new Cluster(['a', 'b', 'c']);
+    const leader = cluster.elect('a');
+    leader.raft.step(parseMessage('b->a', ['read-index-request', 'term=2', 'context=1']));
+    expect([leader.take().messages, leader.status.role]).toEqual([[], 'follower']);
   });
 });
