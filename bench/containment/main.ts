@@ -69,7 +69,7 @@ async function runTrial(
     const mallory = app.single(await cluster.connect('mallory'), 'Till');
     const { figures, load } = await story({ cluster, honest, mallory });
     await load.stop();
-    const stored = await honest.with({ consistency: 'linearizable' }).count();
+    const stored = await honest.count();
     const { count, errors, longestMs } = load;
     console.log(
       JSON.stringify({

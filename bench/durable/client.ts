@@ -45,7 +45,7 @@ const PROTOCOLS: Record<string, () => Promise<Write>> = {
     void cluster.close();
   },
   async 'linearizable query'() {
-    const users = await connectUsers({ ...PATIENT, consistency: 'linearizable' });
+    const users = await connectUsers(PATIENT);
     return () => users.get('key');
   },
   async subscriber() {

@@ -120,7 +120,7 @@ function openDecoraft(cluster) {
     limit: (key) => limiter.consume(key),
     limitHot: () => hot.consume('hot'),
     runOnce: (key) => keys.run(key, () => VALUE),
-    cache: new Cache(cluster, 'cache', { consistency: 'linearizable' }),
+    cache: new Cache(cluster, 'cache'),
     lock: (id) => new Lock(cluster, 'locks', `${id}`).using(() => undefined),
     schedule: (pattern, job) =>
       new Cron(cluster, 'cron').schedule(`${++lastId}`, pattern, ({ dueMs }) => job(dueMs)),

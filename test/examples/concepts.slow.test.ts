@@ -43,17 +43,13 @@ it('the signal of a session aborts when the session ends', async () => {
   expect(stopWork).toHaveBeenCalledOnce();
 });
 
-it('queries take a level of consistency or a read token', async () => {
+it('a query follows earlier commands, and takes a level of consistency or a read token', async () => {
   const { cluster, counter } = await openClient();
   const { counter: otherCounter } = await openClient();
-  await counter.add(1);
-  const own = await counter.current();
-  const latest = await counter.with({ consistency: 'linearizable' }).current();
-  // On the first server, after the command:
-  const readToken = cluster.readToken();
-  // On the second server:
-  const shown = await otherCounter.with({ readToken }).current();
-  expect([own, latest, shown]).toEqual([1, 1, 1]);
+  const [, total] = await Promise.all([counter.add(5), counter.current()]); // 5
+  const recent = await counter.with({ consistency: 'session' }).current();
+  const shown = await otherCounter.with({ consistency: 'session', readToken: cluster.readToken() }).current();
+  expect([total, recent, shown]).toEqual([5, 5, 5]);
 });
 
 it('a callback receives events until it unsubscribes', async () => {

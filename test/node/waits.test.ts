@@ -109,7 +109,7 @@ it('a follower drops a confirmed query when its caller has gone, although its en
 
   const pending = () => cluster.node('c').waiting.filter(({ what }) => what.startsWith('queries'));
   const client = await cluster.connect({}, [c]);
-  const behind = new BoardClient(client, 'board', { consistency: 'linearizable' });
+  const behind = new BoardClient(client, 'board');
   // After an election timeout, the follower would pass both queries to its leader.
   const late = behind.with({ timeoutMs: 150 }).size();
   const stopping = new AbortController();

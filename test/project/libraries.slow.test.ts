@@ -28,7 +28,7 @@ export class Customer extends StateMachine {
 import { CustomerClient } from './src/generated/customer.client.js';
 import { Customer } from './src/generated/operations.js';
 export const createMachines = () => ({ customers: entities(Customer) });
-export const open = (cluster) => CustomerClient.entities(cluster, 'customers', { consistency: 'linearizable' });`,
+export const open = (cluster) => CustomerClient.entities(cluster, 'customers');`,
 };
 
 interface Customers {

@@ -44,10 +44,7 @@ try {
 
 async function runDemo(cluster: Cluster): Promise<void> {
   const tasks = new Queue<Task>(cluster, 'queues', TASKS, { timeoutMs: 30_000 });
-  const results = createAppClient(cluster).results.with({
-    consistency: 'linearizable',
-    timeoutMs: 30_000,
-  });
+  const results = createAppClient(cluster).results.with({ timeoutMs: 30_000 });
   const enqueue = async (number: number, workMs: number): Promise<void> => {
     // Retries enqueue the task only once.
     await tasks.enqueue({ number, workMs }, { deduplicationId: `task ${number}` });

@@ -142,9 +142,12 @@ export class Logouts {
   }
 }
 
-/** With a signal of its own, a call outlives the stream of a service that has started the polls. */
+/**
+ * With a signal of its own, a call outlives the stream of a service that has started the polls. The connection may
+ * also carry sign-ups, which must not delay a poll.
+ */
 function createPollOptions(): CallOptions {
-  return { signal: new AbortController().signal, timeoutMs: POLL_TIMEOUT_MS };
+  return { signal: new AbortController().signal, timeoutMs: POLL_TIMEOUT_MS, overtakeCommands: true };
 }
 
 /** Returns the keys of the copies. Also starts to copy the members from before the upgrade, if that is due. */

@@ -53,7 +53,7 @@ async function assembleTextNode(node: NodeOptions): Promise<DecoraftNode> {
 }
 
 export function getTexts(cluster: Cluster): ReplicatedMapClient<string> {
-  return new ReplicatedMapClient(cluster, 'texts', { consistency: 'linearizable' });
+  return new ReplicatedMapClient(cluster, 'texts');
 }
 
 /** Sets `key-FROM` to `key-TO`, inclusive, each to a text of a few hundred bytes. */

@@ -28,7 +28,7 @@ const createCode = () => ({
 
 async function start(dataDir?: string) {
   const started = await startCluster(createCode, dataDir);
-  const inboxes = InboxClient.entities(started.client, 'inboxes', { consistency: 'linearizable' });
+  const inboxes = InboxClient.entities(started.client, 'inboxes');
   const feed = new NamedSubscription(inboxes, { name: 'feed', events: ['onReceived'], whenFull: 'refuse' });
   return { ...started, inboxes, feed };
 }
@@ -327,7 +327,7 @@ describe('a collection', () => {
     await decoraft('dump --to moved');
 
     const { client, node } = await start();
-    const counter = new CounterClient(client, 'counter', { consistency: 'linearizable' });
+    const counter = new CounterClient(client, 'counter');
     await counter.increment();
     expect(await decoraft('import moved')).toMatch(/^1: .*counter already exists.*Nothing was imported/s);
     expect(await decoraft('import moved/locks.jsonl')).toContain('only takes all its data at once');

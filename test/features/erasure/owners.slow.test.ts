@@ -9,8 +9,7 @@ import { call, Town } from './town.js';
 const FAST = { settings: { electionTicks: 3 } };
 const ADA = { principal: 'ada', includesCreated: true };
 
-const openBill = ({ backend }: Town, id: string) =>
-  BillClient.entities(backend, 'bills').get(id).with({ consistency: 'linearizable' });
+const openBill = ({ backend }: Town, id: string) => BillClient.entities(backend, 'bills').get(id);
 
 const listKeys = (locations: readonly { key: string; machine: string }[]): string[] =>
   locations.map(({ key, machine }) => `${machine}/${key}`).toSorted();

@@ -78,7 +78,7 @@ it.each(seeds(2))(
         // In some runs, a member is down from the start, so that the subscription is only created now.
         for (let left = 30; left > 0; left--) await workload(context);
         await sleep(12_000);
-        const ledgers = LedgerClient.entities(client, 'ledgers', { consistency: 'linearizable' });
+        const ledgers = LedgerClient.entities(client, 'ledgers');
         counts = await Promise.all(KEYS.map((key) => ledgers.get(key).getCount()));
         consumers.get(name)?.kill();
       },

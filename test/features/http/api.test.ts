@@ -120,13 +120,7 @@ describe('calls', () => {
     const { cluster, send } = await start();
     const client = await cluster.connect();
     const count = async () =>
-      (
-        await cluster.during(
-          new ConfigurationClient(client, 'decoraft.configuration')
-            .with({ consistency: 'linearizable' })
-            .sessions(),
-        )
-      ).count;
+      (await cluster.during(new ConfigurationClient(client, 'decoraft.configuration').sessions())).count;
     await Promise.all([1, 2, 3].map(() => send('shop/close', {})));
     expect(await count()).toBe(1);
     await cluster.pass(21_000, 100);

@@ -41,7 +41,7 @@ describe('three processes', () => {
     await users.set('together again', '1');
     const applied = new Map<string, boolean>();
     for (const key of outcomes.keys()) {
-      applied.set(key, (await users.with({ consistency: 'linearizable' }).get(key)) === key);
+      applied.set(key, (await users.get(key)) === key);
     }
     const lost = [...outcomes].filter(([key, outcome]) => outcome === 'acknowledged' && !applied.get(key));
     const falselyFailed = [...outcomes].filter(
@@ -78,7 +78,7 @@ describe('three processes', () => {
       await alone.command({ machine: 'users', operation: 2_594_095_023, name: 'set', args: ['k', 'v'] }),
     ).toBeUndefined();
     const users = await cluster.users();
-    expect(await users.with({ consistency: 'linearizable' }).get('k')).toBe('v');
+    expect(await users.get('k')).toBe('v');
   });
 
   it('replace a paused leader, whose late responses have no effect', async () => {
@@ -89,6 +89,6 @@ describe('three processes', () => {
     await users.set('k', '2');
     paused.signal('SIGCONT');
     await users.set('k', '3');
-    expect(await users.with({ consistency: 'linearizable' }).get('k')).toBe('3');
+    expect(await users.get('k')).toBe('3');
   });
 });

@@ -334,7 +334,7 @@ async function createClusterAgain(): Promise<void> {
 }
 
 async function listMembers() {
-  return (await cluster.during(registry.with({ consistency: 'linearizable' }).members())).members;
+  return (await cluster.during(registry.members())).members;
 }
 
 function watchForOverlaps(): void {

@@ -60,7 +60,7 @@ async function start(folder: string, options: Partial<NodeOptions> = {}) {
   const client = await connect([address], { logger: noopLogger });
   const close = (): Promise<void> => client.close().then(() => node.close());
   onTestFinished(close);
-  const inboxes = InboxClient.entities(client, 'inboxes', { consistency: 'linearizable' });
+  const inboxes = InboxClient.entities(client, 'inboxes');
   const feed = new NamedSubscription(inboxes, { name: 'feed', events: ['onReceived'], whenFull: 'refuse' });
   const listCharges = (): readonly string[] => gateway.attempts.map(({ card }) => card).toSorted();
   return { client, close, feed, inboxes, listCharges, node };

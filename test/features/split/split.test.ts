@@ -68,7 +68,7 @@ describe('a split', () => {
       );
       const { rooms: fresh } = await cluster.connectToRooms();
       for (const [at, key] of keys.entries()) {
-        const inbox = fresh.get(`inbox-${at}`).with({ consistency: 'linearizable' });
+        const inbox = fresh.get(`inbox-${at}`);
         expect(await cluster.during(inbox.list())).toEqual(count(rounds).map((text) => `${key}: ${text}`));
       }
       expect(await cluster.during(collect(getRooms(chat).keys()))).toEqual(

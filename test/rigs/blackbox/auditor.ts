@@ -38,7 +38,7 @@ export class Auditor {
 
   /** Number of changes of each key after all writes have ended, once the auditor has received all of them. */
   async versions(): Promise<Readonly<Record<string, number>>> {
-    const journal = this.#journal.with({ consistency: 'linearizable' });
+    const journal = this.#journal;
     const versions = await Promise.all(
       this.#keys.map(async (key) => [key, (await journal.read(key)).version] as const),
     );
@@ -52,7 +52,7 @@ export class Auditor {
   }
 
   async witnesses(): Promise<readonly Witness[]> {
-    return this.#journal.with({ consistency: 'linearizable' }).witnessed();
+    return this.#journal.witnessed();
   }
 
   async close(): Promise<void> {

@@ -112,9 +112,9 @@ describe('an older copy of a data directory', { tags: 'long' }, () => {
     await withClient(['b', 'c'], async (visits, health) => {
       expect(await health('a')).toBe('not-serving');
       expect(await health('b')).toBe('serving');
-      expect(await visits.with({ consistency: 'linearizable' }).current()).toBe(6);
+      expect(await visits.current()).toBe(6);
     });
-    const reading = withClient(['a'], (visits) => visits.with({ consistency: 'linearizable' }).current());
+    const reading = withClient(['a'], (visits) => visits.current());
     await expect(reading).rejects.toMatchObject({ code: 'Corrupted' });
   });
 

@@ -69,7 +69,7 @@ async function expectRepaired(id: string, texts: string, group = 'main'): Promis
   await cluster.until('it runs', () => cluster.assembled(id).groups.get(group)?.leader);
   await cluster.leadBy(id, [group]);
   expect(cluster.node(id, group).status?.id).toBe(id);
-  expect((await cluster.during(room.with({ consistency: 'linearizable' }).list())).join('')).toBe(texts);
+  expect((await cluster.during(room.list())).join('')).toBe(texts);
 }
 
 it.each(Object.entries(DAMAGES))('a node with %s copies the state from a peer', async (_, damage) => {

@@ -20,7 +20,7 @@ const page = {
   async write(first: number, last: number): Promise<void> {
     for (let number = first; number <= last; number++) await users.set('news', String(number));
   },
-  read: () => users.with({ consistency: 'linearizable' }).get('news'),
+  read: () => users.get('news'),
   pushed: () => pushed,
   close: () => cluster.close(),
   /** Error code of a failed connection attempt. */

@@ -55,8 +55,7 @@ async function readSessions(
   cluster: Cluster,
   principal: string | undefined,
 ): Promise<readonly SessionRecord[]> {
-  const options = { consistency: 'linearizable', timeoutMs } as const;
-  const configuration = new ConfigurationClient(cluster, CONFIGURATION_NAME, options);
+  const configuration = new ConfigurationClient(cluster, CONFIGURATION_NAME, { timeoutMs });
   const sessions: SessionRecord[] = [];
   for (;;) {
     const after = sessions.at(-1)?.id ?? 0;

@@ -61,8 +61,7 @@ async function list(invocation: Invocation, name: string | undefined): Promise<v
 }
 
 async function showOldest({ report, timeoutMs }: Invocation, cluster: Cluster, name: string): Promise<void> {
-  const options = { consistency: 'linearizable', timeoutMs } as const;
-  const event = await new ConfigurationClient(cluster, CONFIGURATION_NAME, options).oldestEvent(name);
+  const event = await new ConfigurationClient(cluster, CONFIGURATION_NAME, { timeoutMs }).oldestEvent(name);
   if (!event) return report(null, [`No event waits for ${name} in this group.`]);
   const { parameters, position, timeMs, value } = event;
   const lines = [`${position}  ${new Date(timeMs).toISOString()}  ${event.name} ${parameters}`, value];

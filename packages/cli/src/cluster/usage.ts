@@ -18,11 +18,10 @@ export const usageCommand = defineClusterCommand({
   async run(invocation) {
     const { positionals, report, terminal, timeoutMs } = invocation;
     const groups = await listGroups(invocation);
-    const options = { consistency: 'linearizable', timeoutMs } as const;
     const records = await withCluster(invocation, async (main) => {
       const all = [];
       for (const group of groups) {
-        const configuration = new ConfigurationClient(main.group(group), CONFIGURATION_NAME, options);
+        const configuration = new ConfigurationClient(main.group(group), CONFIGURATION_NAME, { timeoutMs });
         const { isComplete, users } = await configuration.usage(positionals[0]);
         if (!isComplete) terminal.printError(`${group} has too many users to compare all; name a principal.`);
         all.push(...users.map((user) => ({ group, ...user })));

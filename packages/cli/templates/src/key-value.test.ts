@@ -13,7 +13,7 @@ for (const seed of SEEDS) {
       machines,
       checks: [linearizable(keyValueModel())],
       workload: async ({ client, name, random, record, round }) => {
-        const { store } = createAppClient(client, { consistency: 'linearizable' });
+        const { store } = createAppClient(client);
         const key = `key-${Math.floor(random() * 3)}`;
         const value = `${name}, round ${round}`;
         if (random() < 0.5) await record({ kind: 'set', key, value }, () => store.get(key).set(value));

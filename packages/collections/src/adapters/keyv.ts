@@ -41,9 +41,8 @@ export class KeyvStore {
    */
   constructor(cluster: Cluster, machine: string, options: KeyvStoreOptions = {}) {
     checkOptionNames('KeyvStore', options, ['consistency', 'timeoutMs']);
-    const { consistency = 'linearizable' } = options;
     this.#cluster = cluster;
-    this.#map = new ReplicatedMapClient(cluster, machine, { ...options, consistency });
+    this.#map = new ReplicatedMapClient(cluster, machine, options);
   }
 
   /** Returns the value as Keyv has serialized it; `undefined` if there is none. */

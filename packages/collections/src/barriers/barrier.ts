@@ -146,7 +146,7 @@ export class Barrier {
     };
   }
 
-  /** Returns the state of the barrier (a linearizable read); `undefined` if no party is present. */
+  /** Returns the state of the barrier; `undefined` if no party is present. */
   state(): Promise<BarrierState | undefined> {
     return this.#barriers.inspect(this.name);
   }

@@ -113,7 +113,7 @@ export class Cron {
   }
 
   /**
-   * Returns the next run, the current run and the history (a linearizable read); `undefined` for an unknown
+   * Returns the next run, the current run and the history; `undefined` for an unknown
    * job.
    */
   status(name: string): Promise<CronStatus | undefined> {

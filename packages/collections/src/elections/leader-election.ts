@@ -133,12 +133,12 @@ export class LeaderElection {
     return useGrant(this.#sessions.cluster, grant, work, maxHoldMs);
   }
 
-  /** Returns the current leader (a linearizable read); `undefined` if there is none. */
+  /** Returns the current leader; `undefined` if there is none. */
   leader(): Promise<Leader | undefined> {
     return this.#elections.leaderOf(this.name);
   }
 
-  /** Returns the number of waiting candidates, without the leader (a linearizable read). */
+  /** Returns the number of waiting candidates, without the leader. */
   candidates(): Promise<number> {
     return this.#elections.candidatesOf(this.name);
   }

@@ -45,7 +45,7 @@ export function createSessionStore(
   const { ttlMs = 86_400_000 } = options;
   refuseActAs(machine, options);
   checkPositive({ ttlMs });
-  const map = new ReplicatedMapClient<string>(cluster, machine, { consistency: 'linearizable' });
+  const map = new ReplicatedMapClient<string>(cluster, machine);
   const getTtlMs = ({ cookie: { expires } }: WebSession): number =>
     expires ? Math.max(1, new Date(expires).getTime() - Date.now()) : ttlMs;
   const logError: Callback = (error) => {

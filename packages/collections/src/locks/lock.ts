@@ -136,12 +136,12 @@ export class Lock {
     return useGrant(this.#sessions.cluster, grant, work, maxHoldMs);
   }
 
-  /** Returns the holder of the first name that is held (a linearizable read); `undefined` if none is. */
+  /** Returns the holder of the first name that is held; `undefined` if none is. */
   holder(): Promise<LockHolder | undefined> {
     return this.#locks.with(this.#options).holderOf(this.#names);
   }
 
-  /** Returns the number of waiting requests (a linearizable read). */
+  /** Returns the number of waiting requests. */
   waiting(): Promise<number> {
     return this.#locks.with(this.#options).waitingFor(this.#names);
   }

@@ -294,7 +294,7 @@ export class Queue<Item = Data> {
     return this.configure({ isPaused: false });
   }
 
-  /** Returns the state of an item (a linearizable read); `undefined` if it is no longer stored. */
+  /** Returns the state of an item; `undefined` if it is no longer stored. */
   status(id: number): Promise<ItemStatus | undefined> {
     return this.#queues.getStatus(this.name, id);
   }
@@ -443,7 +443,7 @@ export class Queue<Item = Data> {
     return this.#queues.configure(this.name, settings).catch(rethrow);
   }
 
-  /** Returns the number of items and receivers (a linearizable read). */
+  /** Returns the number of items and receivers. */
   count(): Promise<QueueCounts> {
     return this.#queues.count(this.name);
   }

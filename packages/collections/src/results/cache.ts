@@ -18,7 +18,7 @@ export interface CacheOptions extends StoreOptions {
   readonly ttlMs?: number;
   /** Time limit of a loader, in milliseconds; 60,000 by default. Its `signal` aborts then. */
   readonly timeoutMs?: number;
-  /** By default, reads see this client's own writes. With `linearizable`, they see those of all clients. */
+  /** `linearizable` by default: a read sees the writes of all processes. `session` needs no majority. */
   readonly consistency?: Consistency;
 }
 

@@ -152,7 +152,7 @@ export class Semaphore {
     });
   }
 
-  /** Returns the state of the semaphore (a linearizable read); `undefined` if it was never used. */
+  /** Returns the state of the semaphore; `undefined` if it was never used. */
   state(): Promise<SemaphoreState | undefined> {
     return this.#semaphores.inspect(this.name);
   }

@@ -111,7 +111,7 @@ describe('a counter', () => {
         seed,
         machines: { visits: () => new Counter() },
         workload: async ({ client, random, record }) => {
-          const visits = new CounterClient(client, 'visits').with({ consistency: 'linearizable' });
+          const visits = new CounterClient(client, 'visits');
           const chance = random();
           const number = Math.floor(random() * 5);
           const expected = Math.floor(random() * 20);

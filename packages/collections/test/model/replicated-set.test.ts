@@ -91,7 +91,7 @@ describe('a replicated set', () => {
         seed,
         machines: { tags: () => new ReplicatedSet() },
         workload: async ({ client, random, record }) => {
-          const tags = new ReplicatedSetClient<number>(client, 'tags').with({ consistency: 'linearizable' });
+          const tags = new ReplicatedSetClient<number>(client, 'tags');
           const value = Math.floor(random() * 3);
           const chance = random();
           if (chance < 0.4) await record({ kind: 'add', value }, () => tags.add(value));

@@ -101,7 +101,7 @@ describe('a value', () => {
         seed,
         machines: { leader: () => new Value() },
         workload: async ({ client, name, random, record, round }) => {
-          const leader = new ValueClient<string>(client, 'leader').with({ consistency: 'linearizable' });
+          const leader = new ValueClient<string>(client, 'leader');
           const chance = random();
           const value = `${name}/${round}`;
           const seen = await record({ kind: 'get' }, () => leader.getVersioned());

@@ -39,7 +39,7 @@ function SkipDialog({
   name,
   onClose,
 }: Pick<ViewProps, 'cluster'> & { name: string; onClose: () => void }) {
-  const configuration = new ConfigurationClient(cluster, CONFIGURATION_NAME, { consistency: 'linearizable' });
+  const configuration = new ConfigurationClient(cluster, CONFIGURATION_NAME);
   // Keeps the first event, so that the operator confirms the one that they have read.
   const { error, value: event } = usePoll<OldestEventRecord | undefined>(
     async (shown) => shown ?? configuration.oldestEvent(name),

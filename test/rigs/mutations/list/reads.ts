@@ -145,9 +145,29 @@ export const READS: readonly Mutation[] = [
     point: 'C35',
     focus: 'tied',
     file: 'packages/decoraft/src/toolkit/raft/reads.ts',
-    find: "if (role !== 'leader' || waitingReads.length === 0 || log.committed < termStartIndex) return false;",
-    replace:
-      "if (role !== 'leader' || waitingReads.length === 0 || log.committed < 0 * termStartIndex) return false;",
+    find: 'log.committed >= termStartIndex',
+    replace: 'log.committed >= 0 * termStartIndex',
+  },
+  {
+    name: 'any request confirms its read',
+    test: 'packages/decoraft/test/toolkit/raft/reads.test.ts',
+    file: 'packages/decoraft/src/toolkit/raft/reads.ts',
+    find: 'id === state.id || id === from',
+    replace: 'id === state.id || from !== state.id',
+  },
+  {
+    name: 'a request also confirms the reads that began after it was sent',
+    test: 'packages/decoraft/test/toolkit/raft/reads.test.ts',
+    file: 'packages/decoraft/src/toolkit/raft/reads.ts',
+    find: 'release(state, index, [read]);',
+    replace: 'release(state, index, [read, ...state.waitingReads.splice(0)]);',
+  },
+  {
+    name: 'a query overtakes the commands of its client',
+    test: 'test/toolkit/client/call-order.test.ts',
+    file: 'packages/decoraft/src/toolkit/client/connection/call-order.ts',
+    find: 'if (!turns || options.overtakeCommands',
+    replace: 'if (!turns || !options.overtakeCommands',
   },
   {
     name: 'a session read ignores the last index that its client saw',

@@ -28,7 +28,7 @@ export const setUp = {
   },
   async ours(world) {
     const cluster = await world.connect();
-    return { cluster, tally: new TallyClient(cluster, 'tally', { consistency: 'linearizable' }) };
+    return { cluster, tally: new TallyClient(cluster, 'tally') };
   },
 };
 

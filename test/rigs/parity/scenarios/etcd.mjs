@@ -102,7 +102,7 @@ export const scenarios = [
       return [...steps, await until(async () => (await list()).length === 0)];
     },
     async ours({ keys, world }) {
-      const list = () => collect(keys.with({ consistency: 'linearizable' }).keys(), String);
+      const list = () => collect(keys.keys(), String);
       const { cluster, cut } = await world.connectThroughProxy();
       await new ReplicatedMapClient(cluster, 'map').set('alive', '', { ephemeral: true });
       await keys.set('timed', '', { ttlMs: 5_000 });

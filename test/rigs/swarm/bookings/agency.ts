@@ -20,7 +20,6 @@ export interface Trip {
 }
 
 const VENUES = ['v0', 'v1', 'v2', 'v3'];
-const LINEARIZABLE = { consistency: 'linearizable' } as const;
 const PLANS: readonly (readonly Action[])[] = [
   [],
   ['confirm'],
@@ -103,7 +102,7 @@ export class Agency {
     const statuses = await readAll(this.#trips, (trip) => this.#repair(client, trip));
     for (const [trip, status] of statuses)
       check(!status || 'endedMs' in status, 'runs-end', JSON.stringify({ ...trip, status }));
-    const venues = VenueClient.entities(client, 'tour-venues', LINEARIZABLE);
+    const venues = VenueClient.entities(client, 'tour-venues');
     const states = await readAll([...VENUES, 'lobby'], (key) => venues.get(key).read());
     for (const state of states.values()) countSold(state);
     for (const [trip, status] of statuses) {
@@ -177,5 +176,5 @@ export class Agency {
 }
 
 function getTour(client: Cluster, id: string): TourClient {
-  return TourClient.entities(client, 'tours', LINEARIZABLE).get(id);
+  return TourClient.entities(client, 'tours').get(id);
 }

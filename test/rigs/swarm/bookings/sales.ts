@@ -84,9 +84,8 @@ export class Sales {
 
   /** Compares the runs with the answers, the venues and the provider. Returns the three sums of money. */
   async audit(client: Cluster): Promise<Record<'charged' | 'paid' | 'sold', number>> {
-    const options = { consistency: 'linearizable' } as const;
-    const bookings = BookingClient.entities(client, 'bookings', options);
-    const venues = VenueClient.entities(client, 'venues', options);
+    const bookings = BookingClient.entities(client, 'bookings');
+    const venues = VenueClient.entities(client, 'venues');
     const statuses = await readAll(this.orders, ({ id }) => bookings.get(id).status());
     const states = await readAll(this.#venues, (key) => venues.get(key).read());
     const charges = new Map<string, number>();

@@ -22,7 +22,7 @@ const WAYS = ['add', 'add', 'add', 'add', 'clear', 'destroy', 'twin', 'damage'];
 
 type Page = IndexPage<ShelfEntry>;
 
-const open = (client: Cluster) => ShelfClient.entities(client, MACHINE, { consistency: 'linearizable' });
+const open = (client: Cluster) => ShelfClient.entities(client, MACHINE);
 const assertRowsListed = (difference: string): void =>
   check(difference === '', 'indexes-match-rows', difference);
 const describe = (items: Page['items'] = []): string =>

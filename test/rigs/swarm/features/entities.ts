@@ -20,7 +20,8 @@ export const wallets: Feature = {
           (one) => one.key === key && (consistency === 'linearizable' || one.client === name),
         );
         const known = Math.max(lastReads.get(key) ?? 0, ...visible.map(({ count = 0 }) => count));
-        const count = await books.getWallet(client, key).with({ consistency }).count();
+        const options = consistency === 'session' ? { consistency } : {};
+        const count = await books.getWallet(client, key).with(options).count();
         check(
           count >= known,
           'fresh-reads',

@@ -85,7 +85,7 @@ export const imports: Feature = {
         };
       },
       async audit(client) {
-        const crates = CrateClient.entities(client, MACHINE, { consistency: 'linearizable' });
+        const crates = CrateClient.entities(client, MACHINE);
         const keys = await Array.fromAsync(crates.keys());
         await Promise.all(keys.map(async (key) => audited.set(key, await auditCrate(client, key))));
         const items = await readAll((after) => crates.byLabel({ after, limit: 50 }));

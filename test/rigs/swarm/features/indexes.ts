@@ -54,7 +54,7 @@ export const indexes: Feature = {
         };
       },
       async audit(client) {
-        const scores = ScoreClient.entities(client, 'scores', { consistency: 'linearizable' });
+        const scores = ScoreClient.entities(client, 'scores');
         const stored: string[] = [];
         for await (const key of scores.keys()) stored.push(`${key}=${await scores.get(key).total()}`);
         const listed = describe({

@@ -37,8 +37,7 @@ const model = sequentialModel<string | undefined, Input, unknown>({
   partOf: ({ key }) => key,
 });
 
-const open = (client: Cluster) =>
-  new ReplicatedMapClient<string>(client, 'map').with({ consistency: 'linearizable' });
+const open = (client: Cluster) => new ReplicatedMapClient<string>(client, 'map');
 
 /** A map is linearizable, its entries expire by themselves, and a subscriber receives each change once. */
 export const maps: Feature = {

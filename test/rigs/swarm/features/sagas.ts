@@ -70,7 +70,6 @@ export const sagas: Feature = {
 async function listRuns(client: Cluster): Promise<readonly string[]> {
   const ids: string[] = [];
   for (const machine of ['tours', 'legs'])
-    for await (const id of Caller.entities(client, machine, { consistency: 'linearizable' }).keys())
-      ids.push(id);
+    for await (const id of Caller.entities(client, machine).keys()) ids.push(id);
   return ids;
 }

@@ -122,7 +122,8 @@ export class LedgerClient extends MachineClient {
   }
 
   get(key: string, consistency: 'linearizable' | 'lease' | 'session'): Promise<Seen> {
-    return this.query('get', [key], consistency);
+    // The checker holds the default to `linearizable`.
+    return this.query('get', [key], consistency === 'linearizable' ? undefined : consistency);
   }
 
   toldSoFar(): Promise<number> {

@@ -89,7 +89,7 @@ export class Books {
   /** Checks that each message, timer and ended session has had its effect exactly once. */
   async audit(client: Cluster): Promise<void> {
     const { statements } = this;
-    const read = (key: string) => this.getWallet(client, key).with({ consistency: 'linearizable' }).read();
+    const read = (key: string) => this.getWallet(client, key).read();
     await Promise.all([...KEYS, BANK].map(async (key) => statements.set(key, await read(key))));
     const total = sum(Array.from(statements.values(), ({ balance }) => balance));
     for (const [key, { entered, left, received, timers, wentBack }] of statements) {

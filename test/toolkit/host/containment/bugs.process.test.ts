@@ -88,7 +88,7 @@ describe('the whole table', { tags: 'long', timeout: 900_000 }, () => {
 
   it('the deepest recursion that warm code may finish also fits the stack after a restart', async () => {
     await withCluster(async () => {
-      const till = app.single(backend, 'Till').with({ consistency: 'linearizable' });
+      const till = app.single(backend, 'Till');
       for (let count = 0; count < 300; count++) await till.read('deep but allowed');
       for (let count = 0; count < 60; count++) await till.add('deep but allowed');
       await getError(till.add('finiteRecursion'));

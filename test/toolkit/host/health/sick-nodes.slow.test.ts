@@ -212,7 +212,7 @@ describe('readers', () => {
     const { cluster, counter, disk, [role]: id } = await startMonitored();
     const getLive = await watch(cluster, await connectOnlyTo(cluster, id));
     const reader = await connectOnlyTo(cluster, id);
-    const strict = (await connectOnlyTo(cluster, id)).with({ consistency: 'linearizable' });
+    const strict = await connectOnlyTo(cluster, id);
     const startMs = cluster.clock.now();
     disk(id).stall();
     const adding = counter.add(1);

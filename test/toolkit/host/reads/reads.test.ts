@@ -62,7 +62,8 @@ async function createClient(ids: readonly string[], token?: string): Promise<Clu
   return client;
 }
 
-const createCounterClient = (client: Cluster): CounterClient => new CounterClient(client, 'counter');
+const createCounterClient = (client: Cluster): CounterClient =>
+  new CounterClient(client, 'counter', { consistency: 'session' });
 
 const getErrorCode = (work: Promise<unknown>): Promise<unknown> =>
   cluster.during(

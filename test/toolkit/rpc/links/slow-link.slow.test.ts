@@ -21,7 +21,7 @@ async function startSlowLink(bytesPerSecond: number, reachable = 'a', sessionTim
 test.each(['a', 'b'])('a write that takes 25 s to reach %s succeeds, and is sent once', async (node) => {
   const { cluster, fast, links, slow } = await startSlowLink(40_000, node);
   await cluster.during(slow.set(MEGABYTE));
-  expect(await cluster.during(fast.with({ consistency: 'linearizable' }).get())).toBe(MEGABYTE);
+  expect(await cluster.during(fast.get())).toBe(MEGABYTE);
   expect(links.sentBytes).toBeLessThan(1_100_000);
 });
 

@@ -57,7 +57,7 @@ beforeAll(async () => {
     ['a', 'b'],
   );
   const { client } = await cluster.connect({ secret: cluster.secret });
-  backend = new ProfilesClient(client, 'profiles', { ...PATIENT, consistency: 'linearizable' });
+  backend = new ProfilesClient(client, 'profiles', PATIENT);
 }, 120_000);
 afterAll(() => cluster.close(), 120_000);
 

@@ -150,7 +150,7 @@ describe('a user may call', () => {
     const [guest, editor] = [await signIn('guest'), await signIn('ada', 'editor')];
     const map = new ReplicatedMapClient(guest.client, 'map', PATIENT);
     await new ReplicatedMapClient(editor.client, 'map', PATIENT).set('key', 1);
-    expect(await map.with({ consistency: 'linearizable' }).get('key')).toBe(1);
+    expect(await map.get('key')).toBe(1);
     await expect(map.set('key', 2)).rejects.toThrow('it needs the role editor');
     await expect(editor.profiles.take(1)).rejects.toThrow('it needs the role decoraft:admin');
     await expect(editor.profiles.report({ op: 'is', value: '' })).rejects.toThrow('the role analyst');

@@ -138,7 +138,7 @@ describe('a visitor', () => {
     const live = collect(wikis.get('home').live.read());
     await cluster.until('the live query has failed', () => live.length > 0);
     expect(live).toEqual([REFUSED]);
-    expect(await attempt(blog.with({ consistency: 'linearizable' }).getMotto())).toBe('hello');
+    expect(await attempt(blog.getMotto())).toBe('hello');
     await cluster.during(client.close());
     expect(node.raft.groupStatus.node!.status().lastIndex).toBe(lastIndex);
   });

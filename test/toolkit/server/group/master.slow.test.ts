@@ -102,7 +102,7 @@ describe('the master machine of a group', { tags: 'long' }, () => {
     expect((await createMasterClient(orders).machines()).map(({ name }) => name)).toEqual(['stock']);
     await start('d', ['d'], { join: [peers['a'] ?? ''], groups });
     const listMembers = async (group: Cluster) =>
-      (await getConfiguration(group).with({ consistency: 'linearizable' }).members()).map(({ id }) => id);
+      (await getConfiguration(group).members()).map(({ id }) => id);
     expect([await listMembers(cluster), await listMembers(orders)]).toEqual([[...IDS, 'd'], IDS]);
   });
 });
@@ -111,7 +111,7 @@ describe('the configuration machine of a group', { tags: 'long' }, () => {
   it('lists members as they join and leave', async () => {
     await startAll();
     const cluster = await open();
-    const configuration = getConfiguration(cluster).with({ ...PATIENT, consistency: 'linearizable' });
+    const configuration = getConfiguration(cluster).with(PATIENT);
     const member = (id: string) => ({ id, address: peers[id], role: 'voter' });
     expect(await configuration.members()).toEqual(IDS.map(member));
     const joined = await start('d', ['d'], { join: [peers['a'] ?? ''] });
@@ -132,7 +132,7 @@ describe('the configuration machine of a group', { tags: 'long' }, () => {
       a: address,
     });
     const watcher = await open();
-    const configuration = getConfiguration(watcher).with({ ...PATIENT, consistency: 'linearizable' });
+    const configuration = getConfiguration(watcher).with(PATIENT);
     expect(await configuration.sessions()).toEqual({ count: 0, sessions: [], hasMore: false });
 
     const client = await open();
@@ -172,7 +172,7 @@ describe('the configuration machine of a group', { tags: 'long' }, () => {
       );
       return all.every((counts) => counts.count === 3);
     });
-    const elsewhere = getConfiguration(watcher.group('orders')).with({ consistency: 'linearizable' });
+    const elsewhere = getConfiguration(watcher.group('orders'));
     expect(await elsewhere.sessions()).toMatchObject({ count: 0 });
 
     await off();
@@ -184,7 +184,7 @@ describe('the configuration machine of a group', { tags: 'long' }, () => {
 
   it('shows the limits of the group', async () => {
     const [node] = await startAll();
-    const configuration = getConfiguration(await open()).with({ ...PATIENT, consistency: 'linearizable' });
+    const configuration = getConfiguration(await open()).with(PATIENT);
     expect(await configuration.limits()).toMatchObject({ sessions: 10_000 });
     await node?.raft.configure({ sessions: 77 });
     expect(await configuration.limits()).toMatchObject({ sessions: 77, subscriptions: 100_000 });
@@ -237,7 +237,7 @@ describe('master and configuration', { tags: 'long' }, () => {
     const nodes = await startAll();
     const cluster = await open();
     await new CounterClient(cluster, 'visits', PATIENT).add(3);
-    const configuration = getConfiguration(cluster).with({ ...PATIENT, consistency: 'linearizable' });
+    const configuration = getConfiguration(cluster).with(PATIENT);
     const before = await configuration.members();
     await takeBackup({ from: Object.values(peers), to: join(directory, 'backup') });
     for (const { raft } of nodes) await raft.takeSnapshot();

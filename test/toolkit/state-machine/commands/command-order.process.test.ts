@@ -40,6 +40,6 @@ it(
       undefined,
       ...Array.from({ length: issued - 1 }, (_, at) => String(at)),
     ]);
-    expect(await users.with({ consistency: 'linearizable' }).get('chain')).toBe(String(issued - 1));
+    expect(await users.get('chain')).toBe(String(issued - 1));
   },
 );

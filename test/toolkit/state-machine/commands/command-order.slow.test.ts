@@ -97,7 +97,7 @@ describe('a cancelled command', () => {
     await cluster.during(counter.add(1));
     for (let round = 0; round < 30; round++) {
       const controller = new AbortController();
-      const before = await cluster.during(counter.with({ consistency: 'linearizable' }).current());
+      const before = await cluster.during(counter.current());
       const impatient = counter.with({ signal: controller.signal });
       const first = issue(3);
       const given = impatient.add(1).then(
@@ -113,9 +113,7 @@ describe('a cancelled command', () => {
       expect([0, 1]).toContain(happened);
       expect(happened === 0 ? ['cancelled'] : ['cancelled', 'answered']).toContain(await given);
       expect(answers).toEqual([...places(3, before + 1), ...places(3, before + 4 + happened)]);
-      expect(await cluster.during(counter.with({ consistency: 'linearizable' }).current())).toBe(
-        before + 6 + happened,
-      );
+      expect(await cluster.during(counter.current())).toBe(before + 6 + happened);
     }
   });
 

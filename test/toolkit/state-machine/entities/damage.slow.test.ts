@@ -51,7 +51,7 @@ async function withNode<Result>(
     machines: { rooms: entities(Room) },
   });
   await using cluster = await connect(Object.values(peers));
-  const rooms = RoomClient.entities(cluster, 'rooms', { consistency: 'linearizable' });
+  const rooms = RoomClient.entities(cluster, 'rooms');
   try {
     return await Promise.race([
       failure,

@@ -135,7 +135,7 @@ it('a damaged sleeping entity stops the node, and is not the result of a command
   await expect.poll(() => onFatal.mock.calls).toMatchObject([[{ code: 'Corrupted' }]]);
   await close();
   expect(await failure).toMatchObject({ mayHaveHappened: true });
-  const restarted = (await start()).rooms.get('damaged').with({ consistency: 'linearizable' });
+  const restarted = (await start()).rooms.get('damaged');
   expect(await restarted.list()).toEqual(['the text of damaged', 'again']);
 });
 

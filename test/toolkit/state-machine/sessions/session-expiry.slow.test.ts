@@ -76,7 +76,7 @@ describe('an expired session', () => {
       // The client may or may not learn of the end before its next call.
       expect([EXPIRED, round]).toContainEqual(first);
       expect([EXPIRED, round, round + 1]).toContainEqual(second);
-      const now = (await cluster.during(counter.with({ consistency: 'linearizable' }).current())) - round + 1;
+      const now = (await cluster.during(counter.current())) - round + 1;
       await cluster.during(counter.add(1 - now));
     }
     expect(gaps).toEqual(['SessionExpired', 'SessionExpired', 'SessionExpired']);
@@ -100,7 +100,7 @@ describe('an expired session', () => {
     expect(ends.map(({ code }) => code)).toEqual(Array.from({ length: 10 }, () => 'SessionExpired'));
     const mayHaveHappened = ends.filter(({ data }) => (data as { mayHaveHappened: boolean }).mayHaveHappened);
     expect(ends.slice(5)).toEqual(Array.from({ length: 5 }, () => EXPIRED));
-    const value = await cluster.during(counter.with({ consistency: 'linearizable' }).current());
+    const value = await cluster.during(counter.current());
     expect(value).toBeLessThanOrEqual(1 + mayHaveHappened.length);
   });
 

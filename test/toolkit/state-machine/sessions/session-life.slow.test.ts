@@ -28,7 +28,7 @@ describe('a session', () => {
     const before = await lastIndex();
     const client = await counter();
     await cluster.during(client.current());
-    await cluster.during(client.with({ consistency: 'linearizable' }).current());
+    await cluster.during(client.current());
     await cluster.pass(20_000);
     expect(await lastIndex()).toBe(before);
     await cluster.during(client.add(1));

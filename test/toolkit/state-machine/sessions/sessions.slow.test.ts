@@ -28,7 +28,7 @@ describe('a command', () => {
       cluster.network.sever(leader);
       await cluster.during(adding);
     }
-    expect(await cluster.during(counter.with({ consistency: 'linearizable' }).current())).toBe(61);
+    expect(await cluster.during(counter.current())).toBe(61);
   });
 
   it('runs once if its leader stops before the reply', async () => {
@@ -42,7 +42,7 @@ describe('a command', () => {
       await cluster.during(adding);
       await cluster.startNode(leader);
     }
-    expect(await cluster.during(counter.with({ consistency: 'linearizable' }).current())).toBe(9);
+    expect(await cluster.during(counter.current())).toBe(9);
   });
 });
 

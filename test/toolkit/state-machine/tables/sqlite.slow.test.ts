@@ -170,8 +170,7 @@ async function compareQueries(depots: Depots, depot: string, read: Read): Promis
 }
 
 /** A new session could otherwise read a node that still replays its log. */
-const openDepots = (cluster: Awaited<ReturnType<typeof connect>>) =>
-  DepotClient.entities(cluster, 'depots', { consistency: 'linearizable' });
+const openDepots = (cluster: Awaited<ReturnType<typeof connect>>) => DepotClient.entities(cluster, 'depots');
 type Depots = ReturnType<typeof openDepots>;
 
 it(

@@ -106,7 +106,7 @@ it('fires without any clients, once and at a single log index', { tags: 'long' }
   const fences = await acquire(3, 500);
   await untilExpired(fences, ids());
   await untilEqual();
-  expect(await (await leases()).with({ consistency: 'linearizable' }).holderOf('lease-1')).toBeUndefined();
+  expect(await (await leases()).holderOf('lease-1')).toBeUndefined();
 });
 
 it('fires after the leader that accepted the command was killed', { tags: 'long' }, async () => {
@@ -143,6 +143,6 @@ it('survives a snapshot and a restart of all nodes from it, and fires once', { t
   );
   await untilExpired(last, ids());
   await untilEqual();
-  const after = (await leases()).with({ consistency: 'linearizable' });
+  const after = await leases();
   for (let number = 0; number < 40; number++) expect(await after.holderOf(`lease-${number}`)).toBeUndefined();
 });

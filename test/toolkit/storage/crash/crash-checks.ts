@@ -28,7 +28,7 @@ export async function findViolations(cluster: ProcessCluster, ledger: Ledger): P
   if (problems.length > 0) return problems;
   const users = await cluster.users(CATCH_UP_MS);
   // The node that serves this read has applied all acknowledged commands; the others follow.
-  const size = await users.with({ consistency: 'linearizable' }).size();
+  const size = await users.size();
   const nodes = await Promise.all(
     cluster.nodes.map(async ({ id, address }) => {
       const door = await connect([address], { connectTimeoutMs: CATCH_UP_MS });

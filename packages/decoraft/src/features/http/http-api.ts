@@ -487,8 +487,8 @@ function isStream({ awaited, operation: { kind, name }, request }: ApiCall): boo
 
 function callOnce(call: ApiCall): Promise<unknown> {
   const { args, cluster, operation, request } = call;
-  // The caller may have written through another node, and has no token that says so.
-  if (operation.kind === 'qry') return cluster.query(toMachineCall(call), { consistency: 'linearizable' });
+  // The requests of a user share one connection, although HTTP gives them no order.
+  if (operation.kind === 'qry') return cluster.query(toMachineCall(call), { overtakeCommands: true });
   const key = getHeader(request, 'idempotency-key');
   if (operation.kind === 'cmd')
     return key === undefined ? cluster.command(toMachineCall(call)) : runKeyed(call, key);

@@ -28,7 +28,6 @@ import {
 } from '../base/index.js';
 import {
   checkGroupName,
-  type Consistency,
   DEFAULT_GROUP,
   type GroupInfo,
   type GroupMember,
@@ -369,8 +368,8 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
   }
 
   /**
-   * Returns a read token. A client that receives it, in any process, sees at least what this client has seen
-   * so far. Tokens never expire and contain no secrets.
+   * Returns a read token. With it, the live queries and `session` queries of a client in any process see at least
+   * what this client has seen so far. Tokens never expire and contain no secrets.
    */
   readToken(): string {
     return this.#epoch.seen.token();
@@ -420,18 +419,13 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
 
   /** Runs a command. Generated clients call this with types. */
   command(call: MachineCall, options: CallOptions = {}): Promise<unknown> {
-    const start: StartCall = (request, resolvers, { root }) => {
-      const sent = withArguments(call, request);
-      root.find(sent).commands.command(sent, request.options, resolvers);
-    };
+    const start: StartCall = (request, resolvers, { root }) =>
+      root.command(withArguments(call, request), request.options, resolvers);
     return this.#run(createRequest('command', call, options), this.#addFences(start));
   }
 
   /** Runs a query. Generated clients call this with types. */
-  query(
-    call: MachineCall,
-    options: CallOptions & { readonly consistency?: Consistency } = {},
-  ): Promise<unknown> {
+  query(call: MachineCall, options: CallOptions = {}): Promise<unknown> {
     return this.#run(createRequest('query', call, options), (request, resolvers, { root }) =>
       root.query(withArguments(call, request), request.options, resolvers),
     );

@@ -188,14 +188,14 @@ export abstract class MachineClient {
     return this.cluster.command(this.#call(name, args), this.options) as Promise<Result>;
   }
 
-  /** @param declared The weakest consistency that the operation allows. */
+  /** @param declared The weakest consistency that the operation allows, and its default. */
   protected query<Result>(name: string, args: readonly unknown[], declared?: Consistency): Promise<Result> {
-    const { consistency: wanted = declared ?? 'session' } = this.options;
+    const { consistency: wanted = 'local' } = this.options;
     // An unknown level is passed on, so that it is rejected like any other wrong option.
-    const isKnown = declared !== undefined && isConsistency(wanted);
-    const consistency = isKnown ? getStrongerConsistency(declared, wanted) : wanted;
     const options =
-      consistency === this.options.consistency ? this.options : { ...this.options, consistency };
+      declared !== undefined && isConsistency(wanted)
+        ? { ...this.options, consistency: getStrongerConsistency(declared, wanted) }
+        : this.options;
     return this.cluster.query(this.#call(name, args), options) as Promise<Result>;
   }
 

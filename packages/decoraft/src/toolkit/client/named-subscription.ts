@@ -238,9 +238,7 @@ export function listNamedSubscriptions(
 ): Promise<readonly NamedSubscriptionRecord[]> {
   const name = 'namedSubscriptions';
   const call = { machine: CONFIGURATION_NAME, operation: operationId(name), name, args: [] };
-  return cluster.query(call, { consistency: 'linearizable', ...options }) as Promise<
-    NamedSubscriptionRecord[]
-  >;
+  return cluster.query(call, options) as Promise<NamedSubscriptionRecord[]>;
 }
 
 /** Like {@link NamedSubscription.delete}, whatever events the subscription has. */

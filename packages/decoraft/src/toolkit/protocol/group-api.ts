@@ -42,7 +42,7 @@ const SLOTS_BYTES = 16;
  * - `lease`: everything acknowledged to any client, provided that the nodes' clocks run at similar speed. The
  *   leader replies without contacting others. Same as `linearizable` unless the cluster enables
  *   `settings.leaseReads`.
- * - `linearizable`: everything acknowledged to any client before the request. The leader first confirms its
+ * - `linearizable`: everything acknowledged to any client before the request. The default. The leader first confirms its
  *   leadership with a majority (ReadIndex, thesis §6.4).
  */
 export type Consistency = 'session' | 'linearizable' | 'lease' | 'local';

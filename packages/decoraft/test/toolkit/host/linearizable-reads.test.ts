@@ -17,6 +17,7 @@ beforeEach(() => {
   knowsLeader = true;
   applied = 10;
   const raft = {
+    ownReadIndex: undefined,
     readIndex: (context: number, proof: ReadProof) => {
       if (knowsLeader) requested.push({ context, proof });
       return knowsLeader;

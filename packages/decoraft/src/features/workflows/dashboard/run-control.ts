@@ -197,7 +197,7 @@ export class RunControl {
 
   #query(name: string, target: { args: unknown[]; key?: string; isIndex?: true }): Promise<unknown> {
     const call = { machine: this.#machine, operation: operationId(name), name, ...target };
-    return this.#cluster.query(call, { consistency: 'linearizable', timeoutMs: this.#timeoutMs });
+    return this.#cluster.query(call, { timeoutMs: this.#timeoutMs });
   }
 
   #command(name: string, key: string, ...args: unknown[]): Promise<unknown> {

@@ -45,13 +45,18 @@ function invalid(message: string): DecoraftError {
 export interface CallOptions {
   /**
    * The consistency of queries. Never weakens the level that a method declares with `@qry({ consistency })`.
-   * Methods that declare none use this level, including `local`, or `session` by default. Ignored by commands
-   * and subscriptions.
+   * Methods that declare none use this level, including `local`. The default is `linearizable`, and `session` for
+   * live queries. Ignored by commands and subscriptions.
    */
   readonly consistency?: Consistency;
   /**
-   * A read token from another client's `cluster.readToken()`: queries, except `local` ones, see at least what
-   * that client has seen. Commands ignore it, since they always run after everything acknowledged before.
+   * Lets queries start at once. By default, a query first waits for the commands that this connection has sent to
+   * the same entity or single machine, as the same user. Set it if those commands come from unrelated callers.
+   */
+  readonly overtakeCommands?: boolean;
+  /**
+   * A read token from another client's `cluster.readToken()`: live queries and `session` queries see at least what
+   * that client has seen. Commands and `linearizable` queries do so without a token.
    * `Cluster.observeToken` does the same for all later calls.
    */
   readonly readToken?: string;
@@ -99,6 +104,7 @@ export const DEFAULT_TIMEOUT_MS = 10_000;
 
 const OPTION_NAMES: ReadonlySet<string> = new Set<keyof CallOptions>([
   'consistency',
+  'overtakeCommands',
   'readToken',
   'timeoutMs',
   'signal',

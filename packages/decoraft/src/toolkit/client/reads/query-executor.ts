@@ -22,6 +22,7 @@ import {
   type Reply,
 } from '../../protocol/index.js';
 import { methodId } from '../../rpc/index.js';
+import type { CallOrder } from '../connection/call-order.js';
 import type { CallArguments } from '../connection/contracts.js';
 import {
   addOperationNames,
@@ -87,19 +88,26 @@ interface QueryBatch {
 export class QueryExecutor {
   readonly #caller: GroupCallContext;
   readonly #router: KeyRouter<QueryExecutor>;
+  readonly #order: CallOrder;
   /** The batches of this turn. Only the last one takes more queries. */
   readonly #batches: QueryBatch[] = [];
   readonly #repeats = new Semaphore(MAX_REPEATS);
 
-  constructor(caller: GroupCallContext, router: KeyRouter<QueryExecutor>) {
+  constructor(caller: GroupCallContext, router: KeyRouter<QueryExecutor>, order: CallOrder) {
     this.#caller = caller;
     this.#router = router;
+    this.#order = order;
+  }
+
+  /** Encodes the arguments now, and sends the query after the commands that it must follow. */
+  query(call: MachineCall, options: CallOptions, resolvers: Resolvers): void {
+    const query = { call, args: createCallArguments(this.#caller, call), resolvers, refusal: undefined };
+    this.#order.addQuery(call, options, resolvers, (remaining) => this.#add(query, remaining));
   }
 
   /** Adds a query to a batch of this turn. */
-  query(call: MachineCall, options: CallOptions, resolvers: Resolvers): void {
-    const args = createCallArguments(this.#caller, call);
-    const { length } = args.bytes;
+  #add(query: PendingQuery, options: CallOptions): void {
+    const { length } = query.args.bytes;
     let batch = this.#batches.at(-1);
     if (!batch) afterEventLoopTurn(() => this.#flush());
     if (
@@ -111,7 +119,7 @@ export class QueryExecutor {
         (batch = { options, queries: [], bytes: 0, maxCalls: MAX_BATCH_CALLS, overloadCount: 0 }),
       );
     }
-    batch.queries.push({ call, args, resolvers, refusal: undefined });
+    batch.queries.push(query);
     batch.bytes += length;
   }
 
@@ -190,7 +198,7 @@ export class QueryExecutor {
 
   async #attempt(batch: QueryBatch, attempt: RetryAttempt): Promise<void> {
     const { nodes, seen } = this.#caller;
-    const { consistency = 'session', readToken } = batch.options;
+    const { consistency = 'linearizable', readToken } = batch.options;
     if (!isConsistency(consistency)) {
       const message = `consistency must be one of ${CONSISTENCIES.join(', ')}, got ${String(consistency)}`;
       throw new DecoraftError('InvalidArgument', message);
@@ -251,11 +259,11 @@ export class QueryExecutor {
       seen.note({ cluster, index: replies[0]!.index });
       nodes.noteLeader(leaderAddress);
       let options: CallOptions | undefined;
-      const follow = ({ call, resolvers }: PendingQuery, error: DecoraftError): boolean => {
-        const moved = this.#router.follow(error, call);
+      const follow = (query: PendingQuery, error: DecoraftError): boolean => {
+        const moved = this.#router.follow(error, query.call);
         if (!moved) return false;
         options ??= { ...batch.options, timeoutMs: Math.max(1, deadlineMs! - ports.clock.monotonicMs()) };
-        this.#router.find(moved).query(moved, options, resolvers);
+        this.#router.find(moved).#add({ ...query, call: moved }, options);
         return true;
       };
       batch.queries = batch.queries.filter((query, at) => !settle(query, replies[at], follow));

@@ -26,7 +26,7 @@ interface WaitingForIndex {
 
 export interface LinearizableReadsOptions {
   readonly node: { readonly isLeader: boolean; readonly replica: Pick<Replica, 'appliedIndex'> };
-  readonly raft: Pick<Raft, 'readIndex'>;
+  readonly raft: Pick<Raft, 'ownReadIndex' | 'readIndex'>;
   /** Schedules a turn, which calls {@link LinearizableReads.flush}. */
   readonly turnSoon: () => void;
   /** Throws while the state must not be read. */
@@ -79,6 +79,12 @@ export class LinearizableReads {
    */
   get hasCaughtUp(): boolean {
     return this.#hasCaughtUp;
+  }
+
+  /** Whether a read is linearizable without any wait. That is only possible on the only voter of a group. */
+  get isLinearized(): boolean {
+    const { node, raft } = this.#options;
+    return !this.#closed && node.replica.appliedIndex >= (raft.ownReadIndex ?? Infinity);
   }
 
   get hasQueued(): boolean {

@@ -48,7 +48,7 @@ export class RaftNode implements NodeView {
   readonly driver: Pick<NodeDriver, 'fail' | 'start' | 'step' | 'stop'>;
   readonly leadership: Omit<Leadership, 'refresh' | 'stop' | 'update'>;
   readonly proposer: Pick<Proposer, 'flush' | 'proposeOwn' | 'proposeStamped' | 'userSpace'>;
-  readonly reads: Pick<LinearizableReads, 'hasCaughtUp' | 'linearize'>;
+  readonly reads: Pick<LinearizableReads, 'hasCaughtUp' | 'isLinearized' | 'linearize'>;
   readonly events: EventDelivery;
   readonly snapshots: NodeSnapshots;
   readonly membership: MembershipChanger;

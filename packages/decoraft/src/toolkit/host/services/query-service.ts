@@ -19,7 +19,7 @@ import type { ReadCaller } from '../node/linearizable-reads.js';
 import type { RaftNode } from '../node/raft-node.js';
 import { maskBug } from './masked-replies.js';
 
-/** How long a `session` read waits for this node to catch up before it fails with `Behind`. */
+/** How long a read waits for this node to catch up before it fails with `Behind`. */
 const MAX_BEHIND_MS = 1_000;
 /** The part of `maxLeaderlessMs` after which live queries try another node. */
 const DOUBT_SHARE = 0.2;
@@ -41,7 +41,7 @@ interface Batch {
 
 /** Queries answered by a node since its start, by consistency level. */
 export interface ReadCounts extends Readonly<Record<Consistency, number>> {
-  /** Session reads for which this node first had to catch up, with its client or after its start. */
+  /** Reads for which this node first had to catch up: with the client of a `session` read, or after its start. */
   readonly behind: number;
 }
 
@@ -185,19 +185,13 @@ export class QueryService implements Duty {
       const message = `the split that creates ${this.#host.group} has not finished; retry`;
       throw createRefusal('Unavailable', message, { isImporting: true });
     }
-    switch (request.consistency) {
-      case 'local':
-        return undefined;
-      case 'session':
-        this.assertCurrent(node);
-        return node.reads.hasCaughtUp && hasSeen(node, request)
-          ? undefined
-          : this.#catchUp(node, request, call);
-      case 'lease':
-        return linearize(node, request, 'lease', call);
-      default:
-        return linearize(node, request, 'round', call);
-    }
+    const { consistency } = request;
+    if (consistency === 'local') return undefined;
+    this.assertCurrent(node);
+    const isFresh = consistency === 'session' ? node.reads.hasCaughtUp : node.reads.isLinearized;
+    if (isFresh && hasSeen(node, request)) return undefined;
+    if (consistency === 'session' || awaitsFirstLeader(node)) return this.#catchUp(node, request, call);
+    return linearize(node, request, consistency === 'lease' ? 'lease' : 'round', call);
   }
 
   /**
@@ -208,9 +202,7 @@ export class QueryService implements Duty {
     this.#counts.behind += request.calls.length;
     const waitMs = Math.min(MAX_BEHIND_MS, call.remainingMs ?? Infinity);
     const begin = (): Promise<void> => linearize(node, request, 'round', call);
-    // A node that has just started finds its leader sooner than a refused client would try again.
-    const awaitsLeader = !node.reads.hasCaughtUp && !node.state.leader;
-    const work = awaitsLeader ? this.#nextLeader.promise.then(begin) : begin();
+    const work = awaitsFirstLeader(node) ? this.#nextLeader.promise.then(begin) : begin();
     try {
       await withTimeout(this.#host.ports.clock, waitMs, work, () => createBehindError(node, request));
     } catch (thrown) {
@@ -260,6 +252,11 @@ class WaitingReader implements ReadCaller {
   get isAwaited(): boolean {
     return this.#call.isAwaited && !this.#node.health.isLagging;
   }
+}
+
+/** A node that has just started finds its leader sooner than a refused client would try again. */
+function awaitsFirstLeader({ reads, state }: RaftNode): boolean {
+  return !reads.hasCaughtUp && !state.leader;
 }
 
 function hasSeen({ replica }: RaftNode, { minIndex }: QueryRequest): boolean {

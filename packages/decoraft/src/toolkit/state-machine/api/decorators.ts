@@ -74,14 +74,14 @@ export interface OperationOptions extends RoleOptions {
 /** Options of `@qry`. */
 export interface QueryOptions extends OperationOptions, InputOptions, PublicOptions {
   /**
-   * The minimum consistency of the query. A call may request a stronger level, never a weaker one.
+   * The default and minimum consistency of the query. A call may request a stronger level, never a weaker one.
    *
    * - `linearizable`: sees everything that was acknowledged to any client.
    * - `lease`: the same, as long as the clocks of the nodes run at the same speed.
    * - `session`: never older than what this client has already seen.
    * - `local`: sees whatever the responding node has applied.
    *
-   * If undeclared, the call chooses the level, `session` by default.
+   * If undeclared, the call chooses the level: `linearizable` by default, and `session` for a live query.
    */
   readonly consistency?: Consistency;
 }

@@ -1,0 +1,83 @@
+import { type Clock, DecoraftError, type Resolvers, WaitQueue } from '../../base/index.js';
+import { describeTimeLimit, type MachineCall } from './group-call.js';
+import { type CallOptions, DEFAULT_TIMEOUT_MS } from './options.js';
+
+type Turn =
+  | { readonly kind: 'command'; readonly name: string }
+  | { readonly kind: 'query'; readonly start: () => void };
+
+/**
+ * Keeps the queries of one user from overtaking that user's earlier commands to the same entity or single machine.
+ * Commands and queries travel in different requests, often to different nodes, so only the client knows their order.
+ */
+export class CallOrder {
+  readonly #clock: Clock;
+  /** By machine, then by key: the pending commands and the waiting queries in call order. A command is always first. */
+  readonly #turns = new Map<string, Map<string | undefined, WaitQueue<Turn>>>();
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  /** Records a command. It must settle through the returned resolvers, which start the queries that wait for it. */
+  addCommand({ key, machine, name }: MachineCall, resolvers: Resolvers): Resolvers {
+    const byKey = this.#turns.get(machine) ?? new Map<string | undefined, WaitQueue<Turn>>();
+    if (byKey.size === 0) this.#turns.set(machine, byKey);
+    const turns = byKey.get(key) ?? new WaitQueue<Turn>();
+    if (turns.size === 0) byKey.set(key, turns);
+    const entry = turns.add({ kind: 'command', name });
+    const finish = (): void => {
+      if (!entry.isQueued) return;
+      turns.remove(entry);
+      for (let turn = turns.first; turn?.kind === 'query'; turn = turns.first) {
+        turns.shift();
+        turn.start();
+      }
+      if (turns.size === 0) byKey.delete(key);
+      if (byKey.size === 0) this.#turns.delete(machine);
+    };
+    return {
+      resolve: (result) => {
+        resolvers.resolve(result);
+        finish();
+      },
+      reject: (reason) => {
+        resolvers.reject(reason);
+        finish();
+      },
+    };
+  }
+
+  /**
+   * Starts a query once its earlier commands have settled, or rejects it with `Unavailable` at its deadline.
+   *
+   * @param start Receives the options with the remaining time. Must not throw.
+   */
+  addQuery(
+    { key, machine, name }: MachineCall,
+    options: CallOptions,
+    resolvers: Resolvers,
+    start: (options: CallOptions) => void,
+  ): void {
+    const turns = this.#turns.get(machine)?.get(key);
+    if (!turns || options.overtakeCommands || options.consistency === 'local') return start(options);
+    const { timeoutMs = DEFAULT_TIMEOUT_MS } = options;
+    const deadlineMs = this.#clock.monotonicMs() + timeoutMs;
+    const entry = turns.add({
+      kind: 'query',
+      start: () => {
+        timer.cancel();
+        // Whole milliseconds let the queries of one turn share a request again.
+        start({ ...options, timeoutMs: Math.max(1, Math.floor(deadlineMs - this.#clock.monotonicMs())) });
+      },
+    });
+    const timer = this.#clock.after(timeoutMs, () => {
+      turns.remove(entry);
+      const command = turns.first as Turn & { readonly kind: 'command' };
+      const cause = `this client's earlier command ${machine}.${command.name} has not returned`;
+      const remedy = 'retry, or set overtakeCommands if the query need not see that command';
+      const message = `${machine}.${name}: no response ${describeTimeLimit(options)}, because ${cause}; ${remedy}`;
+      resolvers.reject(new DecoraftError('Unavailable', message));
+    });
+  }
+}
