@@ -26,6 +26,18 @@ export const ROWS: readonly Row[] = [
     changes: ['operation-added Store.get'],
   },
   {
+    claim: 'an argument may gain an optional property',
+    before: '@qry find(filter: { tag: string }): void {}',
+    after: '@qry find(filter: { tag: string; owner?: string }): void {}',
+    changes: ['arguments-widened Store.find'],
+  },
+  {
+    claim: 'removing a property of an argument breaks clients',
+    before: '@qry find(filter: { tag: string; owner?: string }): void {}',
+    after: '@qry find(filter: { tag: string }): void {}',
+    changes: ['query-arguments Store.find'],
+  },
+  {
     claim: 'removing a command breaks the log',
     before: `${PUT} @cmd drop(): void {}`,
     after: PUT,

@@ -240,10 +240,7 @@ const ARGUMENT_RULES = {
 } as const satisfies Partial<Record<LockedOperation['kind'], Rule>>;
 
 function compareArguments(was: TypedOperation, is: TypedOperation, change: MakeChange): readonly Change[] {
-  const differences = findArgumentDifferences(
-    { operation: withSource(was), types: was.types },
-    { operation: withSource(is), types: is.types },
-  ).map(describeDifference);
+  const differences = findRefusals(was, is);
   const rule =
     is.kind in ARGUMENT_RULES ? ARGUMENT_RULES[is.kind as keyof typeof ARGUMENT_RULES] : 'method-arguments';
   const namesBefore = getParameterNames(was);
@@ -255,17 +252,22 @@ function compareArguments(was: TypedOperation, is: TypedOperation, change: MakeC
     const isLonger = is.parameters.length > was.parameters.length && differences.length === 1;
     return [change(is.kind === 'cmd' && isLonger ? 'parameter-required' : rule, differences)];
   }
-  const isNarrower = findArgumentDifferences(
-    { operation: withSource(is), types: is.types },
-    { operation: withSource(was), types: was.types },
-  );
   const isRenamed =
     was.parameters.some(({ name }, at) => name !== is.parameters[at]?.name) ||
     (was.rest !== undefined && was.rest.name !== is.rest?.name);
   return [
-    ...(isNarrower.length > 0 ? [change('arguments-widened')] : []),
+    ...(findRefusals(is, was).length > 0 ? [change('arguments-widened')] : []),
     ...(isRenamed ? [change('parameter-renamed')] : []),
   ];
+}
+
+/** Describes the arguments of `caller` that `node` refuses. A call also fails if the node lacks one of its properties. */
+function findRefusals(caller: TypedOperation, node: TypedOperation): readonly string[] {
+  return findArgumentDifferences(
+    { operation: withSource(caller), types: caller.types },
+    { operation: withSource(node), types: node.types },
+    { older: 'before', newer: 'now', keepsProperties: true },
+  ).map(describeDifference);
 }
 
 /** Treats the items of a stream as an additional parameter, for comparison. */

@@ -86,6 +86,11 @@ export interface ComparisonLabels {
   readonly newer: string;
 }
 
+export interface ComparisonOptions extends ComparisonLabels {
+  /** Whether it is a difference that the newer type lacks a property. By default, a value may lose that property. */
+  readonly keepsProperties?: boolean;
+}
+
 /** Two schemas that must be compatible for their containers to be compatible. */
 interface SchemaPair {
   readonly path: string;
@@ -115,10 +120,10 @@ const FITS: SchemaComparison = { problems: [], parts: [] };
 
 /** Compares two schemas that are not unions, without their parts. */
 class SchemaComparer {
-  readonly #sides: ComparisonLabels;
+  readonly #sides: ComparisonOptions;
   readonly #acceptsUndefined: (newer: Schema) => boolean;
 
-  constructor(sides: ComparisonLabels, acceptsUndefined: (newer: Schema) => boolean) {
+  constructor(sides: ComparisonOptions, acceptsUndefined: (newer: Schema) => boolean) {
     this.#sides = sides;
     this.#acceptsUndefined = acceptsUndefined;
   }
@@ -160,6 +165,7 @@ class SchemaComparer {
         `${path}.${property.name}`,
       ),
     );
+    if (this.#sides.keepsProperties) properties.push(...this.#findDropped(older, newer, path));
     const { indexes } = newer;
     if (!indexes) return mergeComparisons(properties);
     const lost = (older.indexes ?? [])
@@ -169,6 +175,14 @@ class SchemaComparer {
       );
     const parts = indexes.flatMap((index) => pairWithIndex(older, newer, index, path));
     return mergeComparisons([...properties, ...lost, { problems: [], parts }]);
+  }
+
+  #findDropped(older: ObjectSchema, newer: ObjectSchema, path: string): readonly SchemaComparison[] {
+    const steps = older.properties
+      .filter(({ name, schema }) => schema.kind !== 'void' && getPropertySchemas(newer, name).length === 0)
+      .map(({ name }) => `.${name}`);
+    if (older.indexes && !newer.indexes) steps.push('[key]');
+    return steps.map((step) => this.#problem(path + step, 'present', 'not accepted'));
   }
 
   /** With elements after a rest, positions only correspond if the layout is the same. */
@@ -314,7 +328,7 @@ const MAX_DEPTH = 200;
 export function findSchemaDifferences(
   older: TypedSchema,
   newer: TypedSchema,
-  sides: ComparisonLabels = BEFORE_AND_NOW,
+  sides: ComparisonOptions = BEFORE_AND_NOW,
 ): readonly SchemaDifference[] {
   const comparison = new Comparison(older.types, newer.types, sides);
   const isFit = comparison.fits(older.schema, newer.schema);
@@ -329,7 +343,7 @@ export function describeDifference({ path, message }: SchemaDifference): string 
 class Comparison {
   readonly #olderTypes: NamedTypes;
   readonly #newerTypes: NamedTypes;
-  readonly #sides: ComparisonLabels;
+  readonly #sides: ComparisonOptions;
   readonly #comparer: SchemaComparer;
   readonly #numbers = new Map<Schema, number>();
   /** Pairs assumed to be compatible until disproved. This is how recursive types terminate (coinduction). */
@@ -340,10 +354,11 @@ class Comparison {
   readonly #postponed: (readonly [older: Schema, newer: Schema])[] = [];
   #depth = 0;
   readonly #shapes = new Map<Schema, readonly ConcreteSchema[]>();
+  readonly #options = new Map<Schema, readonly ConcreteSchema[]>();
   readonly #refuted = new Set<string>();
   readonly #explained = new Set<string>();
 
-  constructor(olderTypes: NamedTypes, newerTypes: NamedTypes, sides: ComparisonLabels) {
+  constructor(olderTypes: NamedTypes, newerTypes: NamedTypes, sides: ComparisonOptions) {
     this.#olderTypes = olderTypes;
     this.#newerTypes = newerTypes;
     this.#sides = sides;
@@ -375,7 +390,7 @@ class Comparison {
     }
     const known = this.#trail.push(pair) - 1;
     this.#assumed.add(pair);
-    const options = getUnionOptions(newer, this.#newerTypes);
+    const options = this.#getOptions(newer);
     this.#depth++;
     const isFit = this.#getShapes(older, options).every((shape) => this.#fitsOneOption(shape, options));
     this.#depth--;
@@ -396,7 +411,7 @@ class Comparison {
     if (this.#explained.has(pair)) return [];
     this.#explained.add(pair);
     if (path.length > MAX_DEPTH) return [{ path, message: 'a type within it differs' }];
-    const options = getUnionOptions(newer, this.#newerTypes);
+    const options = this.#getOptions(newer);
     const shapes = this.#getShapes(older, options);
     return shapes
       .filter((shape) => !this.#fitsOneOption(shape, options))
@@ -436,6 +451,15 @@ class Comparison {
       path,
       message: `may be ${describeSchema(shape)} ${this.#sides.older}, not ${this.#sides.newer}`,
     };
+  }
+
+  /** Options of the newer side. A union keeps a property that another of its options declares. */
+  #getOptions(newer: Schema): readonly ConcreteSchema[] {
+    const types = this.#newerTypes;
+    if (!this.#sides.keepsProperties) return getUnionOptions(newer, types);
+    const options = this.#options.get(newer) ?? addOverlaps(getUnionOptions(newer, types), types);
+    this.#options.set(newer, options);
+    return options;
   }
 
   /**
@@ -526,11 +550,15 @@ const SERVER_TO_CALLER: ComparisonLabels = { older: 'on the node', newer: 'in th
 /**
  * Finds the reasons why calls of `caller` may fail on `server`: arguments that do not match there, results
  * that do not match here, or another kind of operation. Empty if they are compatible.
+ *
+ * @param keepsProperties Whether to report the properties of arguments and sent items that `server` lacks.
  */
 export function findCallDifferences(
   caller: TypedOperation,
   server: TypedOperation,
+  keepsProperties = true,
 ): readonly SchemaDifference[] {
+  const toServer = { ...CALLER_TO_SERVER, keepsProperties };
   const kinds =
     caller.operation.kind === server.operation.kind
       ? []
@@ -544,8 +572,8 @@ export function findCallDifferences(
         ];
   return [
     ...kinds,
-    ...findArgumentDifferences(caller, server, CALLER_TO_SERVER),
-    ...findSourceDifferences(caller, server),
+    ...findArgumentDifferences(caller, server, toServer),
+    ...findSourceDifferences(caller, server, toServer),
     ...findResultDifferences(server, caller, SERVER_TO_CALLER),
   ];
 }
@@ -561,14 +589,18 @@ const KIND_DESCRIPTIONS = {
 } as const;
 
 /** Compares the items that the caller sends. */
-function findSourceDifferences(caller: TypedOperation, server: TypedOperation): readonly SchemaDifference[] {
+function findSourceDifferences(
+  caller: TypedOperation,
+  server: TypedOperation,
+  sides: ComparisonOptions,
+): readonly SchemaDifference[] {
   const older = caller.operation.source;
   const newer = server.operation.source;
   if (!older || !newer) return [];
   return findSchemaDifferences(
     { schema: older.item, types: caller.types },
     { schema: newer.item, types: server.types },
-    CALLER_TO_SERVER,
+    sides,
   ).map(({ path, message }) => ({ path: `items of ${older.name}${path}`, message }));
 }
 
@@ -579,7 +611,7 @@ function findSourceDifferences(caller: TypedOperation, server: TypedOperation): 
 export function findArgumentDifferences(
   older: TypedOperation<Pick<Operation, 'parameters' | 'rest'>>,
   newer: TypedOperation<Pick<Operation, 'parameters' | 'rest'>>,
-  sides?: ComparisonLabels,
+  sides?: ComparisonOptions,
 ): readonly SchemaDifference[] {
   if (takesEntityKey(older.operation) !== takesEntityKey(newer.operation)) {
     const message =

@@ -178,6 +178,30 @@ describe('a call fits when its arguments fit the node and the result fits the cl
     expect(found(set, { ...set, ...change })).toEqual(message);
   });
 
+  it.each<[string, Schema, Schema, readonly string[]]>([
+    ['a property', object({ a: number, 'b?': number }), object({ a: number }), ['.b']],
+    ['an index signature', { kind: 'record', value: number }, object({ 'a?': number }), ['[key]']],
+    ['nothing, if it has an index signature', object({ a: number }), { kind: 'record', value: number }, []],
+    [
+      'nothing, if another option of its union has the property',
+      object({ email: string, 'phone?': string }),
+      union(object({ email: string }), object({ phone: string })),
+      [],
+    ],
+    [
+      'a property that only an option with another tag has',
+      object({ kind: literal('mail'), 'phone?': string }),
+      union(object({ kind: literal('mail') }), object({ kind: literal('call'), phone: string })),
+      ['.phone'],
+    ],
+  ])('the node lacks %s', (_, own, other, steps) => {
+    const take = (schema: Schema): CallSignature => ({ ...set, parameters: [parameter('wish', schema)] });
+    expect(found(take(own), take(other))).toEqual(
+      steps.map((step) => `argument 1 (wish${step}): present in the client, not accepted on the node`),
+    );
+    expect(found(take(other), take(other))).toEqual([]);
+  });
+
   it('names properties inside arguments, the rest, and events', () => {
     const one = (schema: Schema): CallSignature => ({
       kind: 'sub',

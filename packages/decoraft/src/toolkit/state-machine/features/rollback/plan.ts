@@ -15,6 +15,7 @@
  */
 import { DecoraftError } from '../../../base/index.js';
 import {
+  findCallDifferences,
   findChangedParts,
   findFieldChanges,
   INDEX_PART,
@@ -274,6 +275,10 @@ function listConsequences(
   note(getNames('qry'), 'Calls of these queries may fail');
   note(getNames('sub'), 'Subscriptions to these events end');
 
+  const refusal = `Services and clients stay new, and release ${target.release} may refuse their calls of these`;
+  note(listChangedCalls('qry', active, target), `${refusal} queries`);
+  note(listChangedCalls('cmd', active, target), `${refusal} commands`);
+
   const changed = findChangedParts(target.code?.fingerprint, active.code?.fingerprint);
   const indexes = changed.filter((part) => part.startsWith(INDEX_PART) || isTableIndexPart(part));
   note(indexes, `Release ${active.release} keeps running until these indexes are built`);
@@ -284,4 +289,22 @@ function listConsequences(
       `To move the runs of that release to the active one: decoraft work runs upgrade ${active.name} --release ${active.release}`,
     );
   return notes;
+}
+
+/** Lists the operations whose callers may fail after the switch, each with the places at which the types differ. */
+function listChangedCalls(
+  kind: 'cmd' | 'qry',
+  active: ActivatedOperations,
+  target: ActivatedOperations,
+): readonly string[] {
+  return [...active.operations.values()].flatMap((operation) => {
+    const earlier = target.operations.get(operation.id);
+    if (operation.kind !== kind || operation.internal || !earlier) return [];
+    const differences = findCallDifferences(
+      { operation, types: active.types },
+      { operation: earlier, types: target.types },
+    );
+    const places = new Set(differences.map(({ path }) => path || 'its kind'));
+    return places.size === 0 ? [] : `${operation.name} [${[...places].join('; ')}]`;
+  });
 }
