@@ -211,12 +211,8 @@ describe('a service of the next version', () => {
     );
   });
 
-  it('compares contracts before a client stream starts, because sent items cannot be sent again', async () => {
+  it('accepts a stream at the first call, because it grants no credit before it has compared the contracts', async () => {
     const client = await desk();
-    expect(await catchMessage(client.sum(numbers()))).toContain(
-      'but the node has sum(values: AsyncIterable<number | bigint>): number: ' +
-        'they are compatible, so the call was not run but can be repeated',
-    );
     expect(await client.sum(numbers())).toBe(6);
   });
 });

@@ -2,6 +2,7 @@ import {
   type Clock,
   createSafeLogger,
   createWorkers,
+  copyData,
   DecoraftError,
   describeUnfinished,
   emitSafely,
@@ -43,7 +44,7 @@ import {
   type ConnectionStatus,
   type StatusChange,
 } from './connection/connection-status.js';
-import { ContractNegotiator } from './connection/contracts.js';
+import { KnownContracts } from './connection/contracts.js';
 import type { MachineCall } from './connection/group-call.js';
 import {
   applyInterceptors,
@@ -264,7 +265,7 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
     this.#nodes = new NodeRouter(addresses, pool, clock, (address, previous) =>
       emitSafely(() => this.emit('leaderChanged', { address, previous })),
     );
-    const contracts = new ContractNegotiator();
+    const contracts = new KnownContracts();
     this.services = new ServiceCalls({
       nodes: this.#nodes,
       clock,
@@ -459,7 +460,9 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
   /** Subscribes to an event with a callback. Generated clients call this with types. */
   listen(call: MachineCall, options: CallOptions, listener: (value: unknown) => void): Promise<Unsubscribe> {
     const what = `${call.machine}.${call.name}`;
-    const subscribe = (more: CallOptions) => this.#subscribe(call, { ...options, ...more });
+    // A later session subscribes again, and the caller may have changed its objects by then.
+    const own = { ...call, args: copyData(call.args) };
+    const subscribe = (more: CallOptions) => this.#subscribe(own, { ...options, ...more });
     return this.listenTo({ what, signal: options.signal, subscribe }, listener);
   }
 
@@ -812,8 +815,11 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
       if (user !== undefined) send = isService ? callServiceAs(user, start) : this.#startAs(user, start);
       // A live query need not wait, because a reset starts it again.
       const held = kind === 'live' ? undefined : this.#login?.heldCalls;
-      if (held) this.#calls.hold(call, options, held, () => this.#intercept(request, call, send));
-      else this.#intercept(request, call, send);
+      // A held or intercepted call may be encoded later, when the caller has changed its objects.
+      const mayWait = held !== undefined || this.#interceptors.length > 0;
+      const own = mayWait ? { ...request, args: copyData(request.args) } : request;
+      if (held) this.#calls.hold(call, options, held, () => this.#intercept(own, call, send));
+      else this.#intercept(own, call, send);
     };
     // The sockets and timers of the connection outlive the work that has caused them.
     return runOutsideHolders(() => this.#calls.run(options, begin, what, kind));

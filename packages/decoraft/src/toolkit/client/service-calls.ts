@@ -2,6 +2,7 @@ import {
   amendError,
   assertSameCopy,
   type Clock,
+  copyData,
   DecoraftError,
   hasCode,
   onAbort,
@@ -11,14 +12,14 @@ import {
   withTimeout,
 } from '../base/index.js';
 import type { ArgumentsEncoder, Contract } from '../protocol/index.js';
-import { decodeValue, encodeValue, isBuiltInService, methodId, serviceId } from '../rpc/index.js';
+import { decodeValue, isBuiltInService, methodId, serviceId } from '../rpc/index.js';
 import { settleWith, takeAbortReason } from './connection/call-tracker.js';
 import {
   CallArguments,
-  type ContractNegotiator,
   explainContractMismatch,
   getNodeContracts,
   getClientOperation,
+  type KnownContracts,
 } from './connection/contracts.js';
 import { describeTimeLimit } from './connection/group-call.js';
 import type { ClientRequest } from './connection/interceptors.js';
@@ -51,8 +52,8 @@ export interface ServiceTarget {
 }
 
 /**
- * Calls service methods. Each call runs at most once. Unless it sends a stream, it moves on to another node if
- * the first lacks the method or is shutting down.
+ * Calls service methods. Each call runs at most once. It moves on to another node if the first lacks the method or
+ * a property of its arguments, or is shutting down, unless the caller's stream has been read by then.
  *
  * An error whose next step is "try later" means that the method has not run. After a timeout, a lost connection
  * or such an error of the method itself, the call fails with `Indeterminate`, whose `cause` is that error.
@@ -73,7 +74,7 @@ export interface ServiceCaller {
 export interface ServiceCallsOptions {
   readonly nodes: NodeRouter;
   readonly clock: Clock;
-  readonly contracts: ContractNegotiator;
+  readonly contracts: KnownContracts;
   /** Runs a user's call through all interceptors. */
   readonly run: (
     request: ClientRequest,
@@ -103,7 +104,9 @@ export class ServiceCalls implements ServiceCaller {
     );
   }
 
-  stream(call: ServiceCall, ownOptions: CallOptions = {}): AsyncIterable<unknown> {
+  stream(given: ServiceCall, ownOptions: CallOptions = {}): AsyncIterable<unknown> {
+    // The call is only sent when a loop starts, and the caller may have changed its objects by then.
+    const call = { ...given, args: copyData(given.args) };
     const options = withStreamSignal(ownOptions);
     const begin: ServiceStreamOptions['begin'] = (ended, endAtReset) =>
       this.#options.run(createRequest('stream', call, options), (request, resolvers, epoch) => {
@@ -140,25 +143,26 @@ export class ServiceCalls implements ServiceCaller {
     request: ClientRequest,
     signal: AbortSignal,
   ): Promise<AsyncIterable<unknown>> {
-    const { clock } = this.#options;
+    const { clock, contracts } = this.#options;
     const { metadata, timeoutMs = Infinity } = request.options;
     const source = createSource(call, request, signal);
     try {
       const deadlineMs = clock.monotonicMs() + timeoutMs;
-      const args = encodeArguments(this.#options, call, request);
+      const args = encodeArguments(call, request);
       const first = this.#findConnected(call) ?? (await this.#connect(call, request.options));
       const { method, service } = getServiceIds(call);
       const routes: Route[] = [];
       const open = (route: Route): AsyncIterable<Uint8Array> => {
         const { channel } = route;
         const options = { timeoutMs: deadlineMs - clock.monotonicMs(), signal, metadata };
+        const { bytes } = args.sendTo(contracts.ofServer(channel));
         routes.push(route);
         channel.expectResponse();
         return source
-          ? channel.bidirectionalStream(service, method, args.bytes, source.payloads, options)
-          : channel.stream(service, method, args.bytes, options);
+          ? channel.bidirectionalStream(service, method, bytes, source.encode(args), options)
+          : channel.stream(service, method, bytes, options);
       };
-      const attempts = { args, routes, sendsStream: source !== undefined };
+      const attempts = { args, routes, source };
       const findNext = (reason: unknown) => findNextRoute(this.#options, attempts, reason);
       const toCallerError = (thrown: unknown): unknown =>
         source ? source.toCallerError(thrown) : toServiceError(thrown, call);
@@ -172,10 +176,8 @@ export class ServiceCalls implements ServiceCaller {
   #findConnected(call: ServiceCall): Route | undefined {
     const { address, nodes } = this.#options;
     if (address !== undefined) return nodes.findConnected(address);
-    // A stream of the caller cannot move on from a member that lacks the service. Built-in services describe a node.
-    return nodes.findForService(
-      'source' in call || isBuiltInService(getServiceName(call)) ? 'configured' : 'all',
-    );
+    // Built-in services describe a node.
+    return nodes.findForService(isBuiltInService(getServiceName(call)) ? 'configured' : 'all');
   }
 
   #connect(call: ServiceCall, options: CallOptions): Promise<Route> {
@@ -227,8 +229,12 @@ function toServiceError(thrown: unknown, call: ServiceCall): DecoraftError {
 
 /** Encodes a stream sent by the caller, and remembers the error if the stream itself throws. */
 class ArgumentStream {
-  readonly payloads: AsyncIterable<Uint8Array>;
+  /** Whether an attempt has requested an item. Until then, the stream can be offered again. */
+  isRead = false;
   readonly #call: ServiceCall;
+  readonly #source: AsyncIterable<unknown>;
+  readonly #ended: AbortSignal;
+  /** An error of the stream itself, or the error for an item that the node cannot take. */
   #thrown: { readonly reason: unknown } | undefined;
 
   /**
@@ -243,7 +249,8 @@ class ArgumentStream {
       );
     }
     this.#call = call;
-    this.payloads = this.#encode(source, ended);
+    this.#source = source;
+    this.#ended = ended;
   }
 
   /** Returns the error for the caller: an error thrown by its own stream stays unchanged. */
@@ -251,16 +258,31 @@ class ArgumentStream {
     return this.#thrown ? this.#thrown.reason : toServiceError(thrown, this.#call);
   }
 
-  async *#encode(source: AsyncIterable<unknown>, ended: AbortSignal): AsyncGenerator<Uint8Array, void> {
-    for await (const item of this.#recordErrors(source)) {
-      ended.throwIfAborted();
-      yield encodeValue(item);
+  /** Returns the payloads for one attempt. A channel only starts to read them when the node has granted credit. */
+  async *encode(args: CallArguments): AsyncGenerator<Uint8Array, void> {
+    this.isRead = true;
+    let count = 0;
+    for await (const item of this.#recordErrors()) {
+      this.#ended.throwIfAborted();
+      count += 1;
+      yield this.#encodeItem(args, item, count);
     }
   }
 
-  async *#recordErrors(source: AsyncIterable<unknown>): AsyncGenerator<unknown, void> {
+  #encodeItem(args: CallArguments, item: unknown, number: number): Uint8Array {
     try {
-      yield* source;
+      return args.encodeItem(item, number);
+    } catch (thrown) {
+      // The method has started. The channel would report this error as a cancellation.
+      if (thrown instanceof DecoraftError && thrown.code === 'SchemaMismatch')
+        this.#thrown = { reason: toServiceError(amendError(thrown, { mayHaveHappened: true }), this.#call) };
+      throw thrown;
+    }
+  }
+
+  async *#recordErrors(): AsyncGenerator<unknown, void> {
+    try {
+      yield* this.#source;
     } catch (reason) {
       this.#thrown = { reason };
       throw reason;
@@ -387,7 +409,7 @@ class UnaryCall implements Resolvers<Uint8Array> {
     this.#resolvers = resolvers;
     this.#reset = reset;
     this.#source = createSource(call, request, reset);
-    this.#args = encodeArguments(options, call, request);
+    this.#args = encodeArguments(call, request);
     this.#ids = getServiceIds(call);
     // Sending a stream may take any length of time.
     const { timeoutMs = this.#source ? Infinity : DEFAULT_TIMEOUT_MS } = request.options;
@@ -402,8 +424,9 @@ class UnaryCall implements Resolvers<Uint8Array> {
     this.#routes.push(route);
     try {
       this.#reset.throwIfAborted();
+      const args = this.#args.sendTo(this.#options.contracts.ofServer(route.channel));
       route.channel.expectResponse();
-      route.channel.start(service, method, this.#args.bytes, options, this, this.#source?.payloads);
+      route.channel.start(service, method, args.bytes, options, this, this.#source?.encode(args));
     } catch (thrown) {
       this.fail(thrown);
     }
@@ -434,7 +457,7 @@ class UnaryCall implements Resolvers<Uint8Array> {
    * `reason`.
    */
   async #repeat(reason: unknown): Promise<void> {
-    const attempts = { args: this.#args, routes: this.#routes, sendsStream: this.#source !== undefined };
+    const attempts = { args: this.#args, routes: this.#routes, source: this.#source };
     this.send(await findNextRoute(this.#options, attempts, reason));
   }
 }
@@ -443,7 +466,7 @@ interface Attempts {
   readonly args: CallArguments;
   /** The routes of all attempts so far. */
   readonly routes: readonly Route[];
-  readonly sendsStream: boolean;
+  readonly source: ArgumentStream | undefined;
 }
 
 /**
@@ -452,15 +475,15 @@ interface Attempts {
  */
 async function findNextRoute(
   { address, nodes }: ServiceCallsOptions,
-  { args, routes, sendsStream }: Attempts,
+  { args, routes, source }: Attempts,
   reason: unknown,
 ): Promise<Route> {
   const error = DecoraftError.from(reason);
   // The method may have passed on the refusal of a call that it has made itself.
   if (error.mayHaveHappened) throw reason;
   const isAdapted = args.adapt(error);
-  // A stream cannot be sent again: only later calls adapt.
-  if (sendsStream) throw reason;
+  // A node of 1.0.0-rc.6 grants credit before it checks the contract. Then only later calls adapt.
+  if (source?.isRead) throw reason;
   if (isAdapted) return routes.at(-1)!;
   const mayMove = address === undefined && isRefusal(error);
   const other = mayMove && (await nodes.toOtherService(routes.map((route) => route.address)));
@@ -468,13 +491,9 @@ async function findNextRoute(
   return other;
 }
 
-function encodeArguments(
-  { contracts }: ServiceCallsOptions,
-  call: ServiceCall,
-  { args }: ClientRequest,
-): CallArguments {
+function encodeArguments(call: ServiceCall, { args }: ClientRequest): CallArguments {
   const { contract, encode } = call;
-  return new CallArguments(contracts, { target: getServiceName(call), contract, encode, args });
+  return new CallArguments({ target: getServiceName(call), contract, encode, args });
 }
 
 /** Whether the method did not run because the node has another build or is shutting down. */

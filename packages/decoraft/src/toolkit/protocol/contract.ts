@@ -1,5 +1,5 @@
 import { ByteWriter, DecoraftError, stableHash } from '../base/index.js';
-import { checkArguments } from './check-arguments.js';
+import { checkArguments, checkValue } from './check-arguments.js';
 import {
   type CallSignature,
   findArgumentDifferences,
@@ -57,28 +57,65 @@ export type CallAdapter = (args: readonly unknown[]) => readonly unknown[] | und
 
 /**
  * Compares two contracts call by call: results by their types, arguments by their values. So only a call that
- * carries a new argument needs a node that has the parameter. Clients and leaders use the same comparison.
+ * carries a new argument or property needs a node that has it. Clients and leaders use the same comparison.
  */
 export function createCallAdapter(caller: TypedOperation, node: TypedOperation): CallAdapter {
   const { operation, types } = node;
-  const { kind, parameters } = operation;
+  const { parameters } = operation;
   // A single machine's first argument could pass as the key of an entity.
   const isSameKind = takesEntityKey(caller.operation) === takesEntityKey(operation);
-  if (!isSameKind || findCallDifferences(caller, node).length > findArgumentDifferences(caller, node).length)
+  const differences = findCallDifferences(caller, node, false);
+  if (!isSameKind || differences.length > findArgumentDifferences(caller, node).length)
     return () => undefined;
-  // The node would drop a new optional property. Only readers can do without it.
-  const needsAllProperties =
-    (kind === 'cmd' || kind === 'sub') && findArgumentDifferences(node, caller).length === 0;
   return (given) => {
     try {
       const args = [...checkArguments(caller.operation, caller.types, given, '')];
       while (args.length > parameters.length && args.at(-1) === undefined && !operation.rest) args.pop();
       const declared = checkArguments(operation, types, args, '');
-      return needsAllProperties && declared !== args ? undefined : declared;
+      return findDroppedProperty(args, declared) === undefined ? declared : undefined;
     } catch {
       return undefined;
     }
   };
+}
+
+/**
+ * Returns an item of the caller's stream as the node takes it. The types of the items were compared before the
+ * call, but only an item shows whether it has a property that the node lacks.
+ *
+ * @param where Names the item in errors: `greeter.sum: item 3 of values`.
+ * @throws DecoraftError `SchemaMismatch` for such a property; `InvalidArgument` if the item lacks the caller's type.
+ */
+export function adaptItem(
+  caller: TypedOperation,
+  node: TypedOperation,
+  item: unknown,
+  where: string,
+): unknown {
+  const sent = checkValue(caller.operation.source!.item, caller.types, item, where);
+  const declared = checkValue(node.operation.source!.item, node.types, sent, where);
+  const name = findDroppedProperty(sent, declared);
+  if (name === undefined) return declared;
+  const problem = `${where} has the property ${JSON.stringify(name)}, which the node's version of the method lacks`;
+  throw new DecoraftError('SchemaMismatch', `${problem}; deploy the same version on both sides`);
+}
+
+/**
+ * Returns the name of a property of `given`, at any depth, that its checked copy lacks. A property whose value is
+ * `undefined` counts as absent.
+ */
+export function findDroppedProperty(given: unknown, kept: unknown): string | undefined {
+  if (Object.is(given, kept)) return undefined;
+  if (given instanceof Map || given instanceof Set)
+    return findDroppedProperty([...given], [...(kept as Iterable<unknown>)]);
+  for (const [name, value] of Object.entries(given as object)) {
+    if (value === undefined) continue;
+    const dropped = Object.hasOwn(kept as object, name)
+      ? findDroppedProperty(value, Reflect.get(kept as object, name))
+      : name;
+    if (dropped !== undefined) return dropped;
+  }
+  return undefined;
 }
 
 /**

@@ -103,11 +103,13 @@ export {
   type TypedSchema,
 } from './compatibility.js';
 export {
+  adaptItem,
   type CallAdapter,
   createCallAdapter,
   type Contract,
   contractHash,
   createContract,
+  findDroppedProperty,
   getContractHash,
   prependContractHash,
   readCall,

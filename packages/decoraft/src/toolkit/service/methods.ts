@@ -316,7 +316,10 @@ function createMethod(procedure: Procedure): Method {
     const decode = () => decodeArguments(procedure, payload);
     const args = input?.authorized.get(payload) ?? call.caller?.account?.measure(decode) ?? decode();
     input?.authorized.delete(payload);
-    return source && payloads ? args.with(source.at, readItems(procedure, payloads, call)) : args;
+    if (!source || !payloads) return args;
+    // The call is accepted. Creating the iterator lets the caller send, even before the method reads.
+    const iterator = payloads[Symbol.asyncIterator]();
+    return args.with(source.at, readItems(procedure, { [Symbol.asyncIterator]: () => iterator }, call));
   };
   switch (kind) {
     case 'unary':

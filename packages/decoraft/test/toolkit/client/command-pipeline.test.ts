@@ -2,7 +2,7 @@ import * as fc from 'fast-check';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { DecoraftError, seededRandom, VirtualClock } from '../../../src/toolkit/base/index.js';
 import { CommandExecutor } from '../../../src/toolkit/client/commands/command-executor.js';
-import { ContractNegotiator } from '../../../src/toolkit/client/connection/contracts.js';
+import { KnownContracts } from '../../../src/toolkit/client/connection/contracts.js';
 import { DEFAULT_WINDOW } from '../../../src/toolkit/client/commands/in-flight-window.js';
 import { LastSeenIndex } from '../../../src/toolkit/client/connection/last-seen-index.js';
 import type { CallOptions } from '../../../src/toolkit/client/connection/options.js';
@@ -34,7 +34,7 @@ function prepare(seed: number): void {
     seen: new LastSeenIndex(1),
     ended: new AbortController().signal,
     verifyCluster: async () => undefined,
-    contracts: new ContractNegotiator(),
+    contracts: new KnownContracts(),
     sessionTimeoutMs: 5_000,
     window: DEFAULT_WINDOW,
     root: undefined,

@@ -2,8 +2,8 @@ import { describe, expect, it } from 'vitest';
 import { DecoraftError } from '../../../src/toolkit/base/index.js';
 import {
   CallArguments,
-  ContractNegotiator,
   explainContractMismatch,
+  KnownContracts,
 } from '../../../src/toolkit/client/connection/contracts.js';
 import {
   contractHash,
@@ -33,25 +33,26 @@ const mismatchFor = (operation: Operation): DecoraftError =>
 
 describe('the contract of a call', () => {
   it("is the client's own at first, sent before the encoded arguments", () => {
-    const bytes = new ContractNegotiator().encode(call);
+    const bytes = new CallArguments(call).bytes;
     expect(readContractHash(bytes)).toBe(contract.hash);
     expect(decodeValue(bytes.subarray(5))).toEqual([5]);
-    expect(decodeValue(new ContractNegotiator().encode({ ...call, contract: undefined }))).toEqual([5]);
+    expect(decodeValue(new CallArguments({ ...call, contract: undefined }).bytes)).toEqual([5]);
   });
 
   it("switches to the node's after a compatible rejection, for this target only", () => {
-    const contracts = new ContractNegotiator();
+    const contracts = new KnownContracts();
     const other = createOperation(number, true);
-    const args = new CallArguments(contracts, call);
+    const args = new CallArguments(call).sendTo(contracts);
     expect(args.adapt(mismatchFor(other))).toBe(true);
     const hash = contractHash(other, {});
     expect(readContractHash(args.bytes)).toBe(hash);
-    expect(readContractHash(contracts.encode(call))).toBe(hash);
-    expect(readContractHash(contracts.encode({ ...call, target: 'another' }))).toBe(contract.hash);
+    expect(readContractHash(new CallArguments(call).sendTo(contracts).bytes)).toBe(hash);
+    const another = new CallArguments({ ...call, target: 'another' }).sendTo(contracts);
+    expect(readContractHash(another.bytes)).toBe(contract.hash);
   });
 
   it('switches a limited number of times', () => {
-    const args = new CallArguments(new ContractNegotiator(), call);
+    const args = new CallArguments(call);
     const steps = Array.from({ length: 5 }, (_, at) =>
       args.adapt(mismatchFor(createOperation(number, at % 2 === 0))),
     );
@@ -67,7 +68,7 @@ describe('the contract of a call', () => {
       new DecoraftError('Unavailable', 'no', { data: { contract: createContract(own, {}) } }),
     ],
   ])("stays the client's own for %s", (_, refusal) => {
-    const args = new CallArguments(new ContractNegotiator(), call);
+    const args = new CallArguments(call);
     expect(args.adapt(refusal)).toBe(false);
     expect(readContractHash(args.bytes)).toBe(contract.hash);
   });

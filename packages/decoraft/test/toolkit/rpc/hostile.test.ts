@@ -61,7 +61,11 @@ async function victim(
       bidirectionalStream('converse', async function* (_, payloads) {
         yield* payloads;
       }),
-      clientStream('deaf', () => held.promise),
+      // Its iterator grants the first credit, but it reads nothing.
+      clientStream('deaf', (_, payloads) => {
+        payloads[Symbol.asyncIterator]();
+        return held.promise;
+      }),
     ],
   });
   await server.listen();

@@ -1,5 +1,6 @@
 import { DecoraftError, stableHash } from '../../base/index.js';
 import {
+  adaptItem,
   type ArgumentsEncoder,
   type CallAdapter,
   checkArguments,
@@ -13,11 +14,12 @@ import {
   type Operation,
   parseTable,
   prependContractHash,
+  readCall,
   type SchemaDifference,
   type ServiceMethod,
   toEntityTable,
 } from '../../protocol/index.js';
-import { encodeValue } from '../../rpc/index.js';
+import { type Channel, decodeValue, encodeValue } from '../../rpc/index.js';
 
 /** A call with the contract that its caller was generated from. */
 export interface ContractedCall {
@@ -79,74 +81,74 @@ function createClientOperation(text: string, name: string, isEntity: boolean): C
 
 /** The contract of a node, compared with the client's. */
 interface NodeContract {
-  readonly hash: number;
+  readonly contract: Contract;
   readonly adapt: CallAdapter;
 }
 
 /**
- * Chooses the contract for each call. A call starts with the client's own contract. If a node rejects it
- * because its contract differs, the client compares the two: if the call is compatible, it is repeated with
- * the node's contract, otherwise it fails. Nodes reject unknown contracts before anything is logged, so no
- * call runs under a contract that was not compared.
+ * The latest contracts that differ from the client's. The machines of a group switch together, so they share one
+ * instance. Each server has its own services, and so its own instance: see {@link ofServer}.
  */
-export class ContractNegotiator {
-  /** Latest contracts of nodes, by the client's contract and the target's name. */
-  readonly #activated = new WeakMap<Contract, Map<string, NodeContract>>();
+export class KnownContracts {
+  /** By the client's contract and the target's name. */
+  readonly #contracts = new WeakMap<Contract, Map<string, NodeContract>>();
+  readonly #servers = new WeakMap<Channel, KnownContracts>();
 
-  /**
-   * Encodes the arguments of a call, prefixed with the hash of the chosen contract.
-   *
-   * @throws DecoraftError `InvalidArgument` if the arguments do not fit the client's contract; nothing is
-   *   sent.
-   */
-  encode(
-    { args, contract, encode, target }: ContractedCall,
-    other = contract && this.#activated.get(contract)?.get(target),
-  ): Uint8Array {
-    if (!contract) return encode?.(args) ?? encodeValue(args);
-    const { hash } = contract;
-    const adapted = other?.hash === hash ? undefined : other?.adapt(args);
-    // Positions may have another meaning in the node's contract.
-    const positional = adapted ? undefined : encode?.(args, (bytes) => prependContractHash(hash, bytes));
-    if (positional) return positional;
-    const declared = adapted ?? selectDeclared(contract, args, target);
-    return prependContractHash(other && adapted ? other.hash : hash, encodeValue(declared));
+  /** A server that restarts with another build has a new channel, so its former contracts are forgotten. */
+  ofServer(channel: Channel): KnownContracts {
+    let known = this.#servers.get(channel);
+    if (!known) this.#servers.set(channel, (known = new KnownContracts()));
+    return known;
   }
 
-  /**
-   * Handles a rejected call.
-   *
-   * @returns The arguments to repeat the call with; `undefined` if the call fits no contract of the node.
-   */
-  adopt(call: ContractedCall, error: unknown): Uint8Array | undefined {
-    const { args, contract, target } = call;
-    const { contract: current, next } = getNodeContracts(error);
-    for (const offered of [current, next]) {
-      if (!contract || !offered || !compareContracts(contract, offered)) break;
-      const other = { hash: offered.hash, adapt: createCallAdapter(contract, offered) };
-      const activated = this.#activated.get(contract) ?? new Map<string, NodeContract>();
-      if (offered === current) this.#activated.set(contract, activated.set(target, other));
-      if (other.adapt(args)) return this.encode(call, other);
-    }
-    return undefined;
+  find(own: Contract, target: string): NodeContract | undefined {
+    return this.#contracts.get(own)?.get(target);
+  }
+
+  remember(own: Contract, target: string, node: NodeContract): void {
+    const byTarget = this.#contracts.get(own) ?? new Map<string, NodeContract>();
+    this.#contracts.set(own, byTarget.set(target, node));
   }
 }
 
 /** How often one call may switch contracts: during a rolling upgrade, nodes may differ. */
 const MAX_ADAPTATIONS = 3;
 
-/** The encoded arguments of one call, across its retries. */
+/**
+ * The encoded arguments of one call, across its retries. A call starts with the client's own contract, or with the
+ * one that its node had last. If a node rejects it because its contract differs, the client compares the two: if the
+ * call is compatible, it is repeated with the node's contract, otherwise it fails. Nodes reject unknown contracts
+ * before anything is logged, so no call runs under a contract that was not compared.
+ */
 export class CallArguments {
-  readonly #contracts: ContractNegotiator;
-  readonly #call: ContractedCall;
-  /** Replaced by {@link adapt}. */
-  bytes: Uint8Array;
+  readonly #target: string;
+  readonly #contract: Contract | undefined;
+  /** The arguments in the client's contract. The caller may change its objects, so all later encodings start here. */
+  readonly #ownBytes: Uint8Array;
+  #known: KnownContracts | undefined;
+  /** The node's contract, if {@link bytes} have that one. */
+  #adopted: Contract | undefined;
   #adaptations = 0;
+  /** The arguments for the next attempt, prefixed with the hash of their contract. */
+  bytes: Uint8Array;
 
-  constructor(contracts: ContractNegotiator, call: ContractedCall) {
-    this.#contracts = contracts;
-    this.#call = call;
-    this.bytes = contracts.encode(call);
+  /** @throws DecoraftError `InvalidArgument` if the arguments do not fit the client's contract. */
+  constructor(call: ContractedCall) {
+    this.#target = call.target;
+    this.#contract = call.contract;
+    this.#ownBytes = encodeArguments(call);
+    this.bytes = this.#ownBytes;
+  }
+
+  /** Chooses the contract for a group or a server, and returns this object. */
+  sendTo(known: KnownContracts): this {
+    if (known === this.#known) return this;
+    this.#known = known;
+    this.#adopted = undefined;
+    this.bytes = this.#ownBytes;
+    const node = this.#contract && known.find(this.#contract, this.#target);
+    if (node && node.contract.hash !== this.#contract.hash) this.#tryContract(node);
+    return this;
   }
 
   /** Resets the limit of {@link adapt}: a live query outlasts any number of upgrades. */
@@ -155,17 +157,64 @@ export class CallArguments {
   }
 
   /**
-   * Switches to the contract of the node that rejected the call.
+   * Switches to a contract of the node that rejected the call.
    *
    * @returns True if the call should be repeated with the new {@link bytes}.
    */
   adapt(error: unknown): boolean {
-    const bytes = this.#adaptations < MAX_ADAPTATIONS && this.#contracts.adopt(this.#call, error);
-    if (!bytes) return false;
-    this.#adaptations++;
-    this.bytes = bytes;
+    const own = this.#contract;
+    if (!own || this.#adaptations === MAX_ADAPTATIONS) return false;
+    const { contract: current, next } = getNodeContracts(error);
+    for (const contract of [current, next]) {
+      if (!contract || !compareContracts(own, contract)) break;
+      const node = { contract, adapt: createCallAdapter(own, contract) };
+      if (contract === current) this.#known?.remember(own, this.#target, node);
+      if (!this.#tryContract(node)) continue;
+      this.#adaptations++;
+      return true;
+    }
+    return false;
+  }
+
+  /**
+   * Encodes an item of the caller's stream for the contract of {@link bytes}. Throws like `adaptItem`.
+   *
+   * @param number Counts from 1.
+   */
+  encodeItem(item: unknown, number: number): Uint8Array {
+    const own = this.#contract;
+    if (!own || !this.#adopted) return encodeValue(item);
+    const { name, source } = own.operation;
+    const where = `${this.#target}.${name}: item ${number} of ${source!.name}`;
+    return encodeValue(adaptItem(own, this.#adopted, item, where));
+  }
+
+  /** Returns false, and changes nothing, if the call does not fit that contract. */
+  #tryContract({ adapt, contract }: NodeContract): boolean {
+    const { hash, types } = this.#contract!;
+    const operation = this.#contract!.operation as Operation | ServiceMethod;
+    if (contract.hash === hash) {
+      this.#adopted = undefined;
+      this.bytes = this.#ownBytes;
+      return true;
+    }
+    const target = { operation, types, where: `${this.#target}.${operation.name}` };
+    const adapted = adapt(readCall(target, this.#ownBytes, { decode: decodeValue, ignoresContract: true }));
+    if (!adapted) return false;
+    this.#adopted = contract;
+    // Positions may have another meaning in the node's contract, so these bytes are MessagePack.
+    this.bytes = prependContractHash(contract.hash, encodeValue(adapted));
     return true;
   }
+}
+
+function encodeArguments({ args, contract, encode, target }: ContractedCall): Uint8Array {
+  if (!contract) return encode?.(args) ?? encodeValue(args);
+  const { hash } = contract;
+  return (
+    encode?.(args, (bytes) => prependContractHash(hash, bytes)) ??
+    prependContractHash(hash, encodeValue(selectDeclared(contract, args, target)))
+  );
 }
 
 /**

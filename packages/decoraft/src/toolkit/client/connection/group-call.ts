@@ -27,7 +27,7 @@ import {
   isEntityMissing,
 } from '../../protocol/index.js';
 import { decodeValue } from '../../rpc/index.js';
-import { CallArguments, type ContractNegotiator, explainContractMismatch } from './contracts.js';
+import { CallArguments, explainContractMismatch, type KnownContracts } from './contracts.js';
 import type { LastSeenIndex } from './last-seen-index.js';
 import type { NodeRouter, Route } from './nodes.js';
 import { type CallOptions, DEFAULT_TIMEOUT_MS } from './options.js';
@@ -67,7 +67,7 @@ export interface GroupCallContext {
   readonly service: number;
   readonly ports: RetryPorts;
   readonly seen: LastSeenIndex;
-  readonly contracts: ContractNegotiator;
+  readonly contracts: KnownContracts;
   /** The user that `actAs` names, for `addUser`. Every request must name it. */
   readonly user?: string | undefined;
   /** Aborts at a reset. No request may follow, because the channels then belong to another user or cluster. */
@@ -103,7 +103,7 @@ export function checkMachineName(name: unknown): void {
 export function createCallArguments({ contracts }: GroupCallContext, call: MachineCall): CallArguments {
   const { args, contract, encode, machine: target } = call;
   checkMachineName(target);
-  return new CallArguments(contracts, { target, contract, encode, args });
+  return new CallArguments({ target, contract, encode, args }).sendTo(contracts);
 }
 
 /**

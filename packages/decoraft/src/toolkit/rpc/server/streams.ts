@@ -34,12 +34,15 @@ export interface IncomingRequestStreamPort {
 export class IncomingRequestStream {
   readonly #port: IncomingRequestStreamPort;
   readonly #receiver: StreamReceiver;
+  /** The first credit, until it is granted. */
+  #withheldBytes: number;
   /** Bytes reserved beyond the window. */
   #excessBytes = 0;
   #isOpen = true;
 
   constructor(windowBytes: number, port: IncomingRequestStreamPort) {
     this.#port = port;
+    this.#withheldBytes = windowBytes;
     this.#receiver = new StreamReceiver(windowBytes, {
       grant: (bytes) => {
         if (this.#receiver.creditBytes > 0) this.#releaseExcess();
@@ -49,7 +52,13 @@ export class IncomingRequestStream {
     });
   }
 
-  get payloads(): AsyncIterable<Uint8Array> {
+  /**
+   * Grants the first credit when the handler creates its iterator. So the caller of a refused request has read
+   * nothing of its stream, and can offer it again.
+   */
+  [Symbol.asyncIterator](): StreamReceiver {
+    if (this.#isOpen && this.#withheldBytes > 0) this.#port.grant(this.#withheldBytes);
+    this.#withheldBytes = 0;
     return this.#receiver;
   }
 
@@ -240,16 +249,19 @@ function produceInTurns(
 /** Passes each item of the caller to the handler in a turn of the caller. */
 function readInTurns({ method, open, scheduler }: StreamRunOptions): AsyncIterable<Uint8Array> {
   if (method.scheduling) return getPayloads(open);
-  const iterator = getPayloads(open)[Symbol.asyncIterator]();
-  const inTurns: AsyncIterator<Uint8Array> = {
-    async next() {
-      const result = await iterator.next();
-      await scheduler.run(STREAM_ITEMS, getSource(open), () => scheduler.followMicrotasks());
-      return result;
+  return {
+    [Symbol.asyncIterator]() {
+      const iterator = getPayloads(open)[Symbol.asyncIterator]();
+      return {
+        async next() {
+          const result = await iterator.next();
+          await scheduler.run(STREAM_ITEMS, getSource(open), () => scheduler.followMicrotasks());
+          return result;
+        },
+        return: async () => iterator.return?.() ?? END,
+      };
     },
-    return: async () => iterator.return?.() ?? END,
   };
-  return { [Symbol.asyncIterator]: () => inTurns };
 }
 
 async function respondOnce(
@@ -266,7 +278,7 @@ async function respondOnce(
 }
 
 function getPayloads({ fullName, items }: ActiveStream): AsyncIterable<Uint8Array> {
-  if (items) return items.payloads;
+  if (items) return items;
   throw new TypeError(`${fullName} was called without a request stream`);
 }
 
@@ -298,7 +310,7 @@ export class IncomingRequestStreams {
     return this.#streams.size;
   }
 
-  /** Opens a request stream and grants the initial credit. The caller has reserved memory for it. */
+  /** Opens a request stream. The caller has reserved memory for it. */
   open(
     requestId: number,
     windowBytes: number,
@@ -310,7 +322,6 @@ export class IncomingRequestStreams {
       release: (bytes) => this.#limiter.release(bytes),
     });
     this.#streams.set(requestId, { items, serviceLimiter });
-    this.#responses.grant(requestId, windowBytes);
     return items;
   }
 

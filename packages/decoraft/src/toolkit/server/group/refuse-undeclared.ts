@@ -1,5 +1,5 @@
 import { DecoraftError } from '../../base/index.js';
-import { checkArguments, readCall } from '../../protocol/index.js';
+import { checkArguments, findDroppedProperty, readCall } from '../../protocol/index.js';
 import { type CallContext, decodeValue, type Method } from '../../rpc/index.js';
 import type { ProcedureDescription } from '../../service/index.js';
 
@@ -11,23 +11,10 @@ export function refuseUndeclared(unary: Method): Method {
   const target = { operation: method, types: table.types, where };
   const handle = (payload: Uint8Array, call: CallContext) => {
     const given = readCall(target, payload, { decode: decodeValue, keepsUndeclared: true });
-    const name = findDropped(given, checkArguments(method, table.types, given, where));
+    const name = findDroppedProperty(given, checkArguments(method, table.types, given, where));
     if (name === undefined) return unary.handle(payload, call);
     const message = `${where}: the property ${JSON.stringify(name.slice(0, 80))} is unknown; check its spelling`;
     throw new DecoraftError('InvalidArgument', message);
   };
   return { ...unary, handle };
-}
-
-/** Returns the name of a property of `given`, at any depth, that its checked copy lacks. */
-function findDropped(given: unknown, kept: unknown): string | undefined {
-  if (Object.is(given, kept)) return undefined;
-  for (const [name, value] of Object.entries(given as object)) {
-    if (value === undefined) continue;
-    const dropped = Object.hasOwn(kept as object, name)
-      ? findDropped(value, Reflect.get(kept as object, name))
-      : name;
-    if (dropped !== undefined) return dropped;
-  }
-  return undefined;
 }
