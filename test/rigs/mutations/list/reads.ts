@@ -150,14 +150,14 @@ export const READS: readonly Mutation[] = [
   },
   {
     name: 'any request confirms its read',
-    test: 'packages/decoraft/test/toolkit/raft/reads.test.ts',
+    test: 'packages/decoraft/test/toolkit/raft/read-chaos.test.ts',
     file: 'packages/decoraft/src/toolkit/raft/reads.ts',
     find: 'id === state.id || id === from',
     replace: 'id === state.id || from !== state.id',
   },
   {
     name: 'a request also confirms the reads that began after it was sent',
-    test: 'packages/decoraft/test/toolkit/raft/reads.test.ts',
+    test: 'packages/decoraft/test/toolkit/raft/read-chaos.test.ts',
     file: 'packages/decoraft/src/toolkit/raft/reads.ts',
     find: 'release(state, index, [read]);',
     replace: 'release(state, index, [read, ...state.waitingReads.splice(0)]);',
