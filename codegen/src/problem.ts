@@ -56,6 +56,7 @@ export const PROBLEM_CODES = [
   'parameter-destructured',
   'stream-parameter',
   'input-mismatch',
+  'throws-unreadable',
   'query-changes-state',
   'context-outside-command',
   'impure-clock',

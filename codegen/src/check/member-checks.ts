@@ -12,6 +12,7 @@ import {
   type MemberTrait,
   type NamedMachine,
   type ScheduleModel,
+  type UnreadableError,
 } from '../model.js';
 import type { Finding, Position } from '../problem.js';
 import { checkInputs } from './input-checks.js';
@@ -111,6 +112,7 @@ export function checkMember(model: ClassModel, member: MemberModel): readonly Fi
     ...checkForm(member),
     ...(isWorkflowModel(model) && member.name === 'cancel' ? [] : checkName(kind, member)),
     ...checkParameters(member),
+    ...member.unreadableErrors.map(describeUnreadableError),
     ...(isIndexMember(member) && member.form === 'method' ? checkIndex(model, member) : []),
   ];
   const findings = problems.map((problem) => ({
@@ -119,6 +121,26 @@ export function checkMember(model: ClassModel, member: MemberModel): readonly Fi
     position: problem.position ?? member.position,
   }));
   return [...findings, ...checkInputs(model, member)];
+}
+
+/** Callers would receive such an error of a service as `Internal`, and a workflow would repeat its step. */
+function describeUnreadableError({ kind, name, position }: UnreadableError): MemberProblem {
+  const problem = { code: 'throws-unreadable', position } as const;
+  if (kind === 'mutable-code') {
+    const message = `@throws names ${name}, whose code is not a literal type`;
+    return { ...problem, message, remedy: `Make the field \`code\` of ${name} \`readonly\`.` };
+  }
+  if (name === '') {
+    const remedy = 'Put only the class into the braces: `@throws {Taken}`.';
+    return { ...problem, message: '@throws has no type in its braces', remedy };
+  }
+  return {
+    ...problem,
+    message: `@throws names ${name}, which cannot be resolved`,
+    remedy:
+      `Import it. If the compiler then calls the import unused, also link it: \`@throws {${name}} See {@link ${name}}.\` ` +
+      'For a tag that is only text, remove the braces.',
+  };
 }
 
 /** Whether checking the types of a member makes sense, given its other problems. */

@@ -3,7 +3,6 @@ import {
   type ClassDeclaration,
   type ClassMemberTypes,
   type Decorator,
-  type JSDoc,
   type MethodDeclaration,
   Node,
   type PropertyDeclaration,
@@ -17,7 +16,6 @@ import type {
   ClassModel,
   DecoratorModel,
   DecoratorName,
-  ErrorModel,
   MemberForm,
   MemberModel,
   MemberTrait,
@@ -32,6 +30,7 @@ import {
   readDecoratorOptions,
 } from './class-chain.js';
 import type { DecoraftImports } from './decoraft-imports.js';
+import { readErrors } from './error-reader.js';
 import { readInputs } from './input-reader.js';
 import type { Locate } from './positions.js';
 import { argumentNodes, type Library, writtenAs } from './types/type-names.js';
@@ -103,7 +102,7 @@ export class MemberReader implements PublicMemberReader {
       traits: getTraits(node),
       ...(signature ?? NO_SIGNATURE),
       resultPosition: this.#locate(getResultNode(node) ?? node),
-      errors: call ? [] : readErrors(comment, types, this.#locate),
+      ...readErrors(call ? undefined : comment, types, this.#locate),
       inputs: (Node.isMethodDeclaration(node) ? node.getDecorators() : [])
         .filter((decorator) => this.#findDecoratorName(decorator))
         .flatMap((decorator) => readInputs(decorator, owner.createReader, this.#locate)),
@@ -193,52 +192,6 @@ function getResultNode(node: ClassMemberTypes): Node | undefined {
   const call = node.getInitializer();
   const written = Node.isCallExpression(call) ? call.getTypeArguments()[0] : undefined;
   return Node.isFunctionTypeNode(written) ? written.getReturnTypeNode() : (written ?? node.getNameNode());
-}
-
-const THROWS_TAGS: ReadonlySet<string> = new Set(['throws', 'exception']);
-
-/**
- * Reads errors from `@throws {Taken}`, where `Taken` is a class or type whose `code` is a literal. Callers
- * cannot distinguish errors without a code, so other tags are documentation only.
- */
-function readErrors(comment: JSDoc | undefined, types: TypeContext, locate: Locate): readonly ErrorModel[] {
-  const tags = comment?.getTags().filter((tag) => THROWS_TAGS.has(tag.getTagName())) ?? [];
-  return tags.flatMap((tag) => {
-    if (!Node.isJSDocThrowsTag(tag)) return [];
-    const type = tag.getTypeExpression()?.getTypeNode().getType();
-    const position = locate(tag);
-    return getUnionOptions(type).flatMap((option) =>
-      getCodes(option, types).map((code): ErrorModel => ({ code, position, ...readData(option, types) })),
-    );
-  });
-}
-
-function getUnionOptions(type: Type | undefined): readonly Type[] {
-  if (!type) return [];
-  return type.isUnion() ? type.getUnionTypes() : [type];
-}
-
-function getCodes(type: Type, types: TypeContext): readonly (string | number)[] {
-  const symbol = type.getProperty('code');
-  return getUnionOptions(symbol && types.getType(symbol)).flatMap((option) => {
-    const value = option.getLiteralValue();
-    return typeof value === 'string' || typeof value === 'number' ? [value] : [];
-  });
-}
-
-function readData(type: Type, types: TypeContext): Pick<ErrorModel, 'data' | 'isDataOptional'> {
-  const symbol = type.getProperty('data');
-  if (!symbol) return { data: undefined, isDataOptional: true };
-  const held = types.getType(symbol);
-  const node = findTypeNode(symbol);
-  return symbol.isOptional()
-    ? { data: readOptional(types, held, node), isDataOptional: true }
-    : { data: types.read(held, node), isDataOptional: false };
-}
-
-function findTypeNode(symbol: TypeScriptSymbol): TypeNode | undefined {
-  const declaration = symbol.getValueDeclaration();
-  return Node.isTyped(declaration) ? declaration.getTypeNode() : undefined;
 }
 
 /** A type, and its node if it is written in the source. */
