@@ -236,3 +236,19 @@ it.for(KINDS.filter((kind) => kind !== 'event'))(
     expect((await call(kind, older, newer, [conditional])).received).toEqual([[edit]]);
   },
 );
+
+it('a callback subscribes again with the arguments of its call', async () => {
+  const { older } = builds[0]!;
+  const own = await cluster.connect({}, [cluster.address('a')]);
+  const reused = { ...edit };
+  let count = 0;
+  const stop = await cluster.during(older.listen(own, [reused], () => (count += 1)));
+  let gaps = 0;
+  stop.onGap(() => void (gaps += 1));
+  spoil(reused);
+  const { commands } = own.root;
+  commands.expireSession(commands.session!, new DecoraftError('SessionExpired', 'by the test'));
+  await cluster.until('the callback has subscribed again', () => gaps > 0);
+  await call('event', older, older, [edit]);
+  await cluster.until('the event arrives', () => count === 1);
+});

@@ -1,6 +1,6 @@
 /** A machine, a service and their clients with the given types, which record the arguments that arrive. */
 import { cmd, event, qry, rpc, RpcService, StateMachine, sub } from 'decoraft';
-import type { Cluster, LiveQuery, ServiceTarget } from 'decoraft/client';
+import type { Cluster, LiveQuery, ServiceTarget, Unsubscribe } from 'decoraft/client';
 import { MachineClient, ServiceClient } from 'decoraft/generated/client';
 import { defineOperations, defineService } from 'decoraft/generated/server';
 import { copyData } from 'decoraft/internal/base';
@@ -41,6 +41,7 @@ export interface Build {
     args: Args,
     items: AsyncIterable<unknown>,
   ): Promise<unknown>;
+  listen(connection: Cluster, args: Args, listener: () => unknown): Promise<Unsubscribe>;
   /** Returns what the methods have seen since the last time. */
   takeRuns(): { readonly hasStarted: boolean; readonly received: readonly Args[] };
 }
@@ -123,6 +124,10 @@ rpc exchange(${items}): AsyncIterable<${resultType}>
   class OwnMachineClient extends MachineClient {
     protected static override readonly table = machineTable;
 
+    listen(args: Args, listener: () => unknown): Promise<Unsubscribe> {
+      return this.subscribe('onNotified', args, listener) as Promise<Unsubscribe>;
+    }
+
     async run(kind: Kind, args: Args, original: Args): Promise<unknown> {
       if (kind === 'command') return this.command('write', args);
       if (kind === 'query') return this.query('read', args);
@@ -162,6 +167,7 @@ rpc exchange(${items}): AsyncIterable<${resultType}>
     serviceTable,
     result,
     callService,
+    listen: (connection, args, listener) => new OwnMachineClient(connection, name).listen(args, listener),
     call: (connection, node, kind, args, original = args) =>
       MACHINE_KINDS.some((each) => each === kind)
         ? new OwnMachineClient(connection, node.name).run(kind, args, original)
