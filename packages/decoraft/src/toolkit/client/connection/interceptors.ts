@@ -11,7 +11,7 @@ export interface ClientRequest {
   readonly target: string;
   /** The name of the method or event. */
   readonly method: string;
-  /** The arguments, except a stream sent by the caller: see {@link source}. */
+  /** A copy of the arguments, except a stream sent by the caller: see {@link source}. */
   readonly args: readonly unknown[];
   /** The stream sent by the caller, if a service method takes one. */
   readonly source?: AsyncIterable<unknown>;
