@@ -213,6 +213,18 @@ export function captureContext(): <Result>(callback: () => Result) => Result {
 }
 
 /**
+ * Makes a listener run in the async context of the code that adds it. Unlike {@link captureContext}, that includes
+ * each `AsyncLocalStorage` of the application, such as the one with its current user.
+ */
+export function bindToAsyncContext<Args extends unknown[], Result>(
+  listener: (...args: Args) => Result,
+): (...args: Args) => Result {
+  const run: (callback: () => Result) => Result =
+    getAsyncHooks()?.AsyncLocalStorage.snapshot() ?? captureContext();
+  return (...args) => run(() => listener(...args));
+}
+
+/**
  * Calls `callback` with every context variable at its default: for background work that outlives its caller.
  */
 export function runWithoutContext<Result>(callback: () => Result): Result {

@@ -43,6 +43,7 @@ export { assertSameCopy, markCopy } from './copies.js';
 export { type Copies, copyData } from './copy-data.js';
 export { findCallerFile } from './caller-file.js';
 export {
+  bindToAsyncContext,
   CALL_METADATA,
   captureContext,
   type ContextVariable,

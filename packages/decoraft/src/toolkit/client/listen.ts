@@ -1,4 +1,11 @@
-import { bindToHolders, DecoraftError, Listeners, runDisposer, type StopListening } from '../base/index.js';
+import {
+  bindToAsyncContext,
+  bindToHolders,
+  DecoraftError,
+  Listeners,
+  runDisposer,
+  type StopListening,
+} from '../base/index.js';
 import type { Cluster } from './cluster.js';
 import { bindToStream } from './connection/stream-signal.js';
 import { Ending } from './ending.js';
@@ -56,7 +63,7 @@ export async function listenTo<Event>(
       'InvalidArgument',
       `${what}: listener must be a function, got ${typeof listener}`,
     );
-  const bound = bindToStream(bindToHolders(listener), events);
+  const bound = bindToAsyncContext(bindToStream(bindToHolders(listener), events));
   const callback = new CallbackState(cluster, what);
   const watcher = await ResumingWatcher.open(cluster, {
     ...events,

@@ -1,4 +1,5 @@
 import {
+  bindToAsyncContext,
   bindToHolders,
   copyData,
   type DecoraftError,
@@ -44,8 +45,8 @@ export interface LiveQuery<Value> extends AsyncIterable<Value> {
   /** Returns the same object until the snapshot changes. Its `value` is {@link current}. */
   readonly getSnapshot: () => LiveSnapshot<Value>;
   /**
-   * Calls `listener` after every later change of the snapshot. Returns a function that unsubscribes. Equal calls have
-   * the same `subscribe`, so a UI framework can use it as their key.
+   * Calls `listener` after every later change of the snapshot, in the async context of this call. Returns a function
+   * that unsubscribes. Equal calls have the same `subscribe`, so a UI framework can use it as their key.
    */
   readonly subscribe: (listener: (snapshot: LiveSnapshot<Value>) => void) => () => void;
   /**
@@ -105,7 +106,8 @@ export function subscribeInStream(
   listener: () => void,
 ): () => void {
   const bound = bindToHolders(listener);
-  const remove = runOutsideStream(() => add(() => runInStreamScope(owner, bound)));
+  const notify = bindToAsyncContext(() => runInStreamScope(owner, bound));
+  const remove = runOutsideStream(() => add(notify));
   const unsubscribe = (): void => runOutsideStream(remove);
   const stopWatching = onAbort(owner?.signal, unsubscribe);
   return () => {
