@@ -1,6 +1,7 @@
 import { type CallOptions, type Cluster, DecoraftError, type SessionExpired } from 'decoraft/client';
 import { MAX_TIMER_MS, refuseActAs } from '../support/calls.js';
 import type { Data } from '../support/data.js';
+import { withoutSignal } from '../support/holding.js';
 import { ReplicatedMapClient as Calls } from './generated/replicated-map.client.js';
 import type { EphemeralEnd, EphemeralEntry, SetCondition, SetOptions } from './map-index.js';
 
@@ -17,6 +18,7 @@ export interface EphemeralRequest {
 
 /** An ephemeral entry that this connection has set, and that has not ended as far as it knows. */
 interface OwnEntry extends EphemeralRequest {
+  /** Without the caller's signal, because the entry outlives the call that has set it. */
   readonly calls: Calls;
   readonly declared: ReturnType<Cluster['declare']>;
   /** `undefined` if the cluster has changed since it was set, so that its ID means nothing any more. */
@@ -86,7 +88,8 @@ export class EphemeralEntries {
     const command = calls.setEphemeral(request.key, value, request.options, request.condition);
     return this.#track(request.key, command, (result) => {
       if (!result) return;
-      const entry = this.#add({ ...request, value }, calls, result.entry);
+      const lasting = new Calls(this.#cluster, this.#map, withoutSignal(options));
+      const entry = this.#add({ ...request, value }, lasting, result.entry);
       // The reply may have arrived after the end of its session.
       if (this.#lastExpiry !== expiryBefore) this.#handleExpiry(entry, this.#lastExpiry!);
       else void this.#follow(entry.calls, result.entry.session);

@@ -6,6 +6,7 @@ import {
   type SubscriptionStatus,
   type Unsubscribe,
 } from 'decoraft/client';
+import { mergeCallOptions } from 'decoraft/generated/client';
 import { checkFilter, checkOptionNames, getResetReason, hasCode } from '../support/calls.js';
 import type { PageOptions } from '../support/checks.js';
 import type { Data } from '../support/data.js';
@@ -168,7 +169,7 @@ export class ReplicatedMapClient<Value = Data> {
   /** Returns a client with additional options for its calls. */
   with(options: CallOptions): ReplicatedMapClient<Value> {
     const [cluster, name, before] = this.#arguments;
-    return new ReplicatedMapClient(cluster, name, { ...before, ...options });
+    return new ReplicatedMapClient(cluster, name, mergeCallOptions(before, options));
   }
 
   /**

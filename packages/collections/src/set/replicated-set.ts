@@ -1,4 +1,5 @@
 import type { CallOptions, Cluster, Subscription, Unsubscribe } from 'decoraft/client';
+import { mergeCallOptions } from 'decoraft/generated/client';
 import { checkOptionNames } from '../support/calls.js';
 import type { Data } from '../support/data.js';
 import { adoptQueries, type LiveQueries } from '../support/typed-queries.js';
@@ -50,7 +51,7 @@ export class ReplicatedSetClient<Value = Data> {
   /** Returns a client with additional options for its calls. */
   with(options: CallOptions): ReplicatedSetClient<Value> {
     const [cluster, name, before] = this.#arguments;
-    return new ReplicatedSetClient(cluster, name, { ...before, ...options });
+    return new ReplicatedSetClient(cluster, name, mergeCallOptions(before, options));
   }
 
   /**

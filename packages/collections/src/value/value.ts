@@ -1,4 +1,5 @@
 import type { CallOptions, Cluster, Subscription, Unsubscribe } from 'decoraft/client';
+import { mergeCallOptions } from 'decoraft/generated/client';
 import type { Data } from '../support/data.js';
 import { adoptQueries, type LiveQueries } from '../support/typed-queries.js';
 import { ValueClient as Calls } from './generated/value.client.js';
@@ -9,7 +10,7 @@ const QUERIES = ['get', 'getVersioned'] as const;
 export interface ValueState<Content> {
   /** `undefined` if no value is set. */
   readonly value: Content | undefined;
-  /** The number of changes so far: 0 before the first. Never decreases. */
+  /** 0 before the first change. Each change has a higher version than all earlier ones, also across restores. */
   readonly version: number;
 }
 
@@ -49,7 +50,7 @@ export class ValueClient<Content = Data> {
   /** Returns a client with additional options for its calls. */
   with(options: CallOptions): ValueClient<Content> {
     const [cluster, name, before] = this.#arguments;
-    return new ValueClient(cluster, name, { ...before, ...options });
+    return new ValueClient(cluster, name, mergeCallOptions(before, options));
   }
 
   /** @returns The previous value; `undefined` if none was set. */

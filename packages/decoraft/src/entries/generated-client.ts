@@ -21,3 +21,5 @@ export {
   type Unsubscribe,
   WorkflowClient,
 } from '../toolkit/client/index.js';
+// For the clients of the built-in collections, which have a `with` of their own.
+export { mergeCallOptions } from '../toolkit/client/index.js';

@@ -35,6 +35,18 @@ describe('an ephemeral entry returns', () => {
     expect(world.warnings).toEqual([]);
   });
 
+  it('although the signal of the call that has set it has aborted since', async () => {
+    const { others, own, read, world } = await start();
+    const request = new AbortController();
+    await world.run(own.with({ signal: request.signal }).set('api', 'grace', EPHEMERAL));
+    request.abort();
+    await world.expire();
+    expect([await read(), world.warnings]).toEqual(['grace', []]);
+    await world.run(others().delete('api'));
+    await read();
+    expect(world.warnings).toEqual(reportOf('another client has deleted it'));
+  });
+
   it('in a cluster that was created again', async () => {
     const { read, world } = await start();
     await world.recreate();

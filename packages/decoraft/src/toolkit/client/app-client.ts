@@ -1,4 +1,4 @@
-import type { CallOptions } from './connection/options.js';
+import { type CallOptions, mergeCallOptions } from './connection/options.js';
 
 /** The base of the generated `AppClient`, which has a client for each class that states its name. */
 export interface CombinedClients {
@@ -18,7 +18,7 @@ export function combineClients<App extends CombinedClients>(
   options: CallOptions,
   factories: Factories<App>,
 ): App {
-  const app = { with: (more: CallOptions) => combineClients({ ...options, ...more }, factories) };
+  const app = { with: (more: CallOptions) => combineClients(mergeCallOptions(options, more), factories) };
   for (const [name, create] of Object.entries<(options: CallOptions) => unknown>(factories)) {
     let client: unknown;
     Object.defineProperty(app, name, { enumerable: true, get: () => (client ??= create(options)) });

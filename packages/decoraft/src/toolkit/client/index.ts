@@ -83,7 +83,7 @@ export {
   skipNamedEvent,
 } from './named-subscription.js';
 export type { Reset } from './connection/reset.js';
-export type { CallOptions, Metadata } from './connection/options.js';
+export { type CallOptions, mergeCallOptions, type Metadata } from './connection/options.js';
 export {
   type RemoteService,
   type ServiceCall,

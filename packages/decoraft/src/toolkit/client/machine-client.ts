@@ -13,7 +13,7 @@ import {
 import type { Cluster } from './cluster.js';
 import { getClientOperation } from './connection/contracts.js';
 import { checkMachineName, type MachineCall } from './connection/group-call.js';
-import type { CallOptions } from './connection/options.js';
+import { type CallOptions, mergeCallOptions } from './connection/options.js';
 import { EntityClients } from './entity-clients.js';
 import type { Subscription } from './events/subscription.js';
 import type { Unsubscribe } from './listen.js';
@@ -174,12 +174,12 @@ export abstract class MachineClient {
   }
 
   /**
-   * Returns the same client with different call options. Omitted options are unchanged. A subclass whose
-   * constructor has other parameters must override this method.
+   * Returns the same client with different call options. Omitted options are unchanged, and a `signal` applies
+   * in addition to an earlier one. A subclass whose constructor has other parameters must override this method.
    */
   with(options: CallOptions): this {
     const Client = this.constructor as new (...args: ConstructorParameters<typeof MachineClient>) => this;
-    const client = new Client(this.cluster, this.machineName, { ...this.options, ...options });
+    const client = new Client(this.cluster, this.machineName, mergeCallOptions(this.options, options));
     client.#leading = this.#leading;
     return client;
   }

@@ -24,7 +24,7 @@ import {
 import { describeTimeLimit } from './connection/group-call.js';
 import type { ClientRequest } from './connection/interceptors.js';
 import type { NodeRouter, Route } from './connection/nodes.js';
-import { type CallOptions, DEFAULT_TIMEOUT_MS } from './connection/options.js';
+import { type CallOptions, DEFAULT_TIMEOUT_MS, mergeCallOptions } from './connection/options.js';
 import { withStreamSignal } from './connection/stream-signal.js';
 
 /** The name under which a service is registered, with its ID if it has a custom one. */
@@ -604,7 +604,7 @@ export abstract class ServiceClient {
    */
   with(options: CallOptions): this {
     const Client = this.constructor as new (...args: ConstructorParameters<typeof ServiceClient>) => this;
-    return new Client(this.host, this.serviceName, { ...this.options, ...options });
+    return new Client(this.host, this.serviceName, mergeCallOptions(this.options, options));
   }
 
   protected unary<Result>(name: string, args: readonly unknown[]): Promise<Result> {

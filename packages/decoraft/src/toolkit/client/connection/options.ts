@@ -69,7 +69,8 @@ export interface CallOptions {
   readonly timeoutMs?: number;
   /**
    * Cancels the call, which rejects with the signal's reason at once. A command may still be applied. A
-   * subscription ends whenever the signal aborts, and a loop over its events throws the reason.
+   * subscription ends whenever the signal aborts, and a loop over its events throws the reason. `with` adds a
+   * signal to that of its client: the first one that aborts cancels the call.
    */
   readonly signal?: AbortSignal;
   /**
@@ -88,6 +89,28 @@ export interface CallOptions {
    * without authentication.
    */
   readonly actAs?: { readonly id: string; readonly roles?: readonly string[] };
+}
+
+/** Live queries are only shared by calls with the same signal, so each pair must always give the same one. */
+const combinedSignals = new WeakMap<AbortSignal, WeakMap<AbortSignal, AbortSignal>>();
+
+/** Implements `with`. A later option replaces an earlier one, except for the signal, which may be a fence. */
+export function mergeCallOptions(earlier: CallOptions | undefined, later: CallOptions): CallOptions {
+  const merged = { ...earlier, ...later };
+  const first = earlier?.signal;
+  if (first === undefined) return merged;
+  const second = merged.signal ?? first;
+  return { ...merged, signal: second === first ? first : combineSignals(first, second) };
+}
+
+function combineSignals(first: AbortSignal, second: AbortSignal): AbortSignal {
+  // The call reports a value that is not a signal.
+  if (!isSignal(first)) return first;
+  if (!isSignal(second)) return second;
+  const bySecond = combinedSignals.get(first) ?? new WeakMap<AbortSignal, AbortSignal>();
+  const combined = bySecond.get(second) ?? AbortSignal.any([first, second]);
+  combinedSignals.set(first, bySecond.set(second, combined));
+  return combined;
 }
 
 /** Returns the user of `actAs` as the nodes receive it; `undefined` without that option. */
