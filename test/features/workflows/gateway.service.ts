@@ -10,6 +10,8 @@ export class Declined extends Error {
 export class Gateway extends RpcService {
   readonly attempts: { card: string; key: string | undefined; user: string; signal: AbortSignal }[] = [];
   isRepaired = false;
+  /** Ends the latest silent attempt. */
+  respond: (receipt: string) => void = () => undefined;
 
   /** @throws {Declined} */
   @rpc({ input: [undefined, z.string().min(1)] }) async charge(total: number, card: string): Promise<string> {
@@ -18,7 +20,7 @@ export class Gateway extends RpcService {
     const isFlaky = card === 'flaky' && this.attempts.filter((each) => each.key === key).length <= 2;
     if (card === 'empty') throw new Declined('the card was declined');
     if (isFlaky || (card === 'down' && !this.isRepaired)) throw new Error('ECONNRESET at secret.example');
-    if (card === 'silent' && !this.isRepaired) await new Promise(() => undefined);
+    if (card === 'silent' && !this.isRepaired) return new Promise((resolve) => (this.respond = resolve));
     return `${total} from ${card}`;
   }
 }

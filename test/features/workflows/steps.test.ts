@@ -104,6 +104,27 @@ describe('a service step', () => {
     expect(run.status()).toMatchObject(completed('Indeterminate'));
   });
 
+  it('gives a method that needs more than the time limit enough time in a later attempt', async () => {
+    const { gateway, run, test } = await start(['charge', 'silent']);
+    const listAborted = () => gateway.attempts.map(({ signal }) => signal.aborted);
+    // The attempts begin after about 0, 30 and 90 s, and the third may take two minutes.
+    await test.$advanceAsync(89_000);
+    expect(listAborted()).toEqual([true, false]);
+    await test.$advanceAsync(120_000);
+    expect(listAborted()).toEqual([true, true, false]);
+    gateway.respond('paid');
+    await test.$advanceAsync();
+    expect(run.status()).toMatchObject(completed('paid'));
+  });
+
+  it('adds at most an hour to the time limit after a long outage', async () => {
+    const { gateway, test } = await start(['charge', 'silent']);
+    await test.$advanceAsync(10 * 3_600_000);
+    const before = gateway.attempts.length;
+    await test.$advanceAsync(5 * (3_600_000 + 90_000));
+    expect(gateway.attempts.length - before).toBeGreaterThanOrEqual(5);
+  });
+
   it('shows no undeclared error to its caller', async () => {
     const { run, test } = await start(['chargeTwice', 'down']);
     await test.$advanceAsync(1_000);

@@ -4,9 +4,24 @@ import { encodeValue } from '../../../toolkit/rpc/index.js';
 import type { RpcServer } from '../../../toolkit/rpc/server/index.js';
 import { checkResult, findFinalError } from '../../../toolkit/service/index.js';
 import { encodeErrorReply, HopelessStep } from '../engine/hopeless-step.js';
+import type { ServiceCall } from '../engine/journal.js';
 import type { StepReply } from '../engine/step-replies.js';
 
 export type LocalServices = Pick<RpcServer, 'callLocally' | 'findUnaryMethod'>;
+
+/** Bounds the time for which an attempt that hangs delays its run after a long outage. */
+const MAX_EXTRA_MS = 3_600_000;
+
+/**
+ * Returns the time limit of the next attempt of a step that began at the log time `startedMs`.
+ *
+ * With a fixed limit, a method that needs more time would be repeated for ever. So each attempt also receives the time
+ * that the step has spent so far, which doubles the limit after each timeout. With `maxAttempts`, the step ends anyway.
+ */
+export function getTimeLimitMs({ maxAttempts, readyMs, timeoutMs }: ServiceCall, startedMs: number): number {
+  if (maxAttempts !== Infinity) return timeoutMs;
+  return timeoutMs + Math.min(Math.floor(readyMs - startedMs), MAX_EXTRA_MS);
+}
 
 /**
  * Returns the service's result, or an error that the step throws.

@@ -22,7 +22,7 @@ import type { StepQuery } from '../engine/step-query.js';
 import type { ServiceReplyProposal, StepReply } from '../engine/step-replies.js';
 import { CallSlots, ReplyPacer } from './call-slots.js';
 import { reportFailedAttempt } from './failed-attempt.js';
-import { attemptServiceCall, type LocalServices } from './service-attempt.js';
+import { attemptServiceCall, getTimeLimitMs, type LocalServices } from './service-attempt.js';
 
 /** The limit on the attempts that a group has in flight for one service. The service may have a lower limit. */
 const MAX_CALLS = 256;
@@ -57,6 +57,8 @@ interface Attempt {
   readonly runUuid: string;
   readonly stepNumber: number;
   readonly call: ServiceCall;
+  /** The time limit of this attempt, if it calls a service. */
+  readonly timeoutMs: number;
   /** Empty for a query. */
   readonly idempotencyKey: string;
   /** The starter of the run. `undefined` without authentication. */
@@ -194,6 +196,7 @@ export class ServiceCaller {
         runUuid: journal.uuid,
         stepNumber,
         call,
+        timeoutMs: getTimeLimitMs(call, step.startedMs),
         idempotencyKey: step.idempotencyKey ?? '',
         principal,
         user,
@@ -227,8 +230,8 @@ export class ServiceCaller {
     this.noteChange(machine, runId);
   }
 
-  #call({ call, idempotencyKey, principal }: Attempt): Promise<StepReply> {
-    const { method, query, service, timeoutMs } = call;
+  #call({ call, idempotencyKey, principal, timeoutMs }: Attempt): Promise<StepReply> {
+    const { method, query, service } = call;
     const args = keyToBytes(call.args);
     if (query) return this.#options.query({ ...query, args, principal });
     const request = {

@@ -85,7 +85,10 @@ export async function callLocally(
   };
   const result = Promise.resolve(scheduler.run('local calls', principal.id, start));
   const createError = () =>
-    new DecoraftError('DeadlineExceeded', `${fullName} did not respond within ${timeoutMs} ms`);
+    new DecoraftError(
+      'DeadlineExceeded',
+      `${fullName} did not respond within ${timeoutMs} ms; if it needs more, raise timeoutMs`,
+    );
   try {
     return await withTimeout(clock, timeoutMs, result, createError, signal);
   } catch (thrown) {
