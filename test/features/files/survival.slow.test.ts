@@ -74,6 +74,7 @@ const checkReadiness = (id: string) => nodes.get(id)!.monitor.checkReadiness();
 const findProblems = (id: string) => nodes.get(id)!.raft.groupStatus.findProblems();
 const listProblems = (id: string) => findProblems(id).map(({ message }) => message);
 const has = (id: string, hash: string): boolean => existsSync(join(root, `${id}-files`, hash));
+const remembersFiles = (id: string): boolean => existsSync(join(root, id, 'marks', 'files.files'));
 const isIntact = (id: string, hash: string): boolean =>
   readFileSync(join(root, `${id}-files`, hash)).equals(CONTENT);
 
@@ -293,6 +294,43 @@ describe('a backup', { timeout: 60_000 }, () => {
     await expect(takeBackup({ from: [peers['c']!], to: join(root, 'other') })).rejects.toThrow(
       `lacks file ${hash}`,
     );
+  });
+
+  it('that is taken once fails while no running node has the service of the files', async () => {
+    const take = (folder: string) => takeBackup({ from: [peers['b']!], to: join(root, folder) });
+    const restart = async (...ids: string[]): Promise<void> => {
+      await stop(...ids);
+      await Promise.all(ids.map((id) => start(id)));
+    };
+    await startCluster('a', 'b', 'c');
+    await send();
+    // The node b only learns of the files from the requests of a, and c remembers its own.
+    await destroy('b');
+    shared = { services: {} };
+    await start('b');
+    await restart('c');
+    await expect.poll(() => findProblems('a').length, PATIENT).toBe(2);
+    await stop('a');
+    await restart('b', 'c');
+    expect(['b', 'c'].map(remembersFiles)).toEqual([true, true]);
+    await expect(take('single')).rejects.toThrow('lacks the service files, which has files');
+
+    vi.stubEnv('DECORAFT_WITHOUT', 'files');
+    await restart('b', 'c');
+    vi.unstubAllEnvs();
+    await restart('b');
+    await take('abandoned');
+  });
+
+  it('that is taken once needs no service whose files are all deleted', async () => {
+    await startCluster('a');
+    const hash = await send();
+    await expect.poll(() => remembersFiles('a'), PATIENT).toBe(true);
+    await remove(hash);
+    await stop('a');
+    shared = { services: {} };
+    await start('a');
+    expect(await takeBackup({ from: [peers['a']!], to: join(root, 'single') })).toHaveLength(1);
   });
 
   it('receives a file again that it has lost', async () => {

@@ -53,12 +53,17 @@ export function listSafeguards(given: NodeOptions, variables: Variables): readon
   });
 }
 
+/** Returns the words of `DECORAFT_WITHOUT`. */
+export function listDropped(variables: Variables): readonly string[] {
+  return (readVariable(variables, 'DECORAFT_WITHOUT') ?? '').split(/[\s,]+/).filter(Boolean);
+}
+
 /**
  * @param marks The marks of the node's directory.
  * @throws DecoraftError `InvalidArgument` that names each lost safeguard, unless `DECORAFT_WITHOUT` lists it.
  */
 export function assertSafeguards(given: NodeOptions, variables: Variables, marks: readonly string[]): void {
-  const dropped = (readVariable(variables, 'DECORAFT_WITHOUT') ?? '').split(/[\s,]+/).filter(Boolean);
+  const dropped = listDropped(variables);
   const accounted = new Set([...listSafeguards(given, variables), ...dropped]);
   const lost = Object.keys(SAFEGUARDS).filter((name) => marks.includes(name) && !accounted.has(name));
   if (lost.length === 0) return;

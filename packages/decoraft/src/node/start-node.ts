@@ -14,6 +14,7 @@ import {
   secureRandom,
   throwUncaught,
 } from '../toolkit/base/index.js';
+import { isMarkOfFiles, type MarkedDirectory } from '../features/files/index.js';
 import { addConsole, resolveConsoleMode } from '../features/console/index.js';
 import { isProduction } from '../toolkit/project/index.js';
 import { stderrLogger } from '../toolkit/rpc/server/index.js';
@@ -40,7 +41,7 @@ import {
 } from './environment.js';
 import type { NodeOptions } from './options.js';
 import { offerProgram } from './program.js';
-import { assertSafeguards, listSafeguards } from './safeguards.js';
+import { assertSafeguards, listDropped, listSafeguards } from './safeguards.js';
 import { closeOnSignal, type Shutdown } from './signals.js';
 
 /** Names the program's requests among the workers. */
@@ -110,8 +111,11 @@ async function startWithKnownSettings(given: NodeOptions, placement: Placement):
   const variables = { ...process.env };
   if (isOnDisk) await assertKnownFormat(dataDir);
   const { conflict, isNamed } = await checkDataDirectory(given, placement, variables);
-  if (isOnDisk) assertSafeguards(given, variables, await readMarks(dataDir));
-  const node = await assembleWithSystem({ ...given, ...placement });
+  const known = isOnDisk ? await readMarks(dataDir) : [];
+  assertSafeguards(given, variables, known);
+  const abandonsFiles = listDropped(variables).includes('files');
+  const directory = isOnDisk ? { path: dataDir, marks: abandonsFiles ? [] : known } : undefined;
+  const node = await assembleWithSystem({ ...given, ...placement }, directory);
   const { logger } = node.server.options;
   if (conflict) {
     logger.log('warn', conflict);
@@ -120,8 +124,9 @@ async function startWithKnownSettings(given: NodeOptions, placement: Placement):
   if (!isOnDisk) return node;
   const developmentMarks = isNamed ? [] : [DEVELOPMENT_MARK];
   const marks = isProduction() ? listSafeguards(given, variables) : developmentMarks;
+  const isReplaced = (mark: string): boolean => abandonsFiles || !isMarkOfFiles(mark);
   // A node must also start on a full disk. Its next start writes the marks.
-  const marking = writeMarks(dataDir, marks).catch((err: unknown) =>
+  const marking = writeMarks(dataDir, marks, isReplaced).catch((err: unknown) =>
     logger.log('warn', `could not record the settings in ${dataDir}`, { err }),
   );
   // The program must receive the node before any probe or call is served, so only the end of the node waits.
@@ -129,7 +134,10 @@ async function startWithKnownSettings(given: NodeOptions, placement: Placement):
   return node;
 }
 
-async function assembleWithSystem(options: NodeOptions & Placement): Promise<DecoraftNode> {
+async function assembleWithSystem(
+  options: NodeOptions & Placement,
+  directory: MarkedDirectory | undefined,
+): Promise<DecoraftNode> {
   const { dataDir, logger: given = stderrLogger(), ...description } = options;
   const logger = createSafeLogger(given);
   const { onFatal = (error) => void setImmediate(throwUncaught, offerReset(error, dataDir)) } = options;
@@ -148,6 +156,7 @@ async function assembleWithSystem(options: NodeOptions & Placement): Promise<Dec
           ? memoryReplicaStore()
           : durableReplicaStore(getPlacedDirectory(dataDir), { isNested: true, logger }),
       soon: afterEventLoopTurn,
+      directory,
     },
   ).catch((thrown: unknown) => {
     throw offerReset(thrown, dataDir);

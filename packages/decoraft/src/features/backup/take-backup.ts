@@ -131,7 +131,7 @@ const BACKOFF = { baseMs: 50, maxMs: 500 } as const;
  *
  * @returns One description per group, in the order of their snapshots.
  * @throws DecoraftError `InvalidArgument` if `to` is not empty or the key is invalid,
- *   `Unavailable` with the last reason if no address served a group or the store failed, `Unauthenticated`,
+ *   `Unavailable` with the last reason if no address served a group, no member supplied the files, or the store failed, `Unauthenticated`,
  *   `DiskFull`, `PermissionDenied`, `DiskFailed`; the signal's reason.
  */
 export async function takeBackup(options: TakeBackupOptions): Promise<readonly BackupDescription[]> {
@@ -197,7 +197,10 @@ async function downloadAll(options: Omit<Download, 'group'>): Promise<readonly B
       ]);
   }
   // The snapshots may name files that were sent in the meantime.
-  if (hasFiles) await fromAny(DEFAULT_GROUP, addFiles);
+  if (hasFiles && !(await fromAny(DEFAULT_GROUP, addFiles))) {
+    const message = 'the nodes with the files have stopped during the backup; start them, and try again';
+    throw new DecoraftError('Unavailable', message);
+  }
   return [...descriptions.values()];
 }
 

@@ -82,6 +82,11 @@ export class FileKeeper {
     return this.#hasCaughtUp;
   }
 
+  /** Whether the cluster has any file of this service; `undefined` before the first comparison. */
+  get hasFiles(): boolean | undefined {
+    return this.#catalog?.hasFiles;
+  }
+
   /** Starts the work that is due. */
   maintain(): void {
     const { clock } = this.#options.group.ports;

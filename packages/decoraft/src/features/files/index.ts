@@ -8,6 +8,7 @@
  * - `files.service.ts`: the receiver. `file-store.ts` of `storage/` keeps its files.
  * - `catalog.ts`: the records of the files that exist and of those that were deleted.
  * - `node-files.ts` serves records and files to other nodes, `peers.ts` requests them, and `protocol.ts` defines both.
+ * - `used-services.ts` remembers which services have files, also on a node that lacks them.
  * - `file-keeper.ts` decides when to compare, to copy and to upload, each as a `repeated-task.ts`.
  * - `file-archive.ts`: the files in a backup. `file-uploader.ts` fills a continuous backup, `download-files.ts` a
  *   single one, and `restore-files.ts` reads either.
@@ -24,3 +25,4 @@ export { FilesClient } from './generated/files.client.js';
 export { keepFiles, NodeFiles } from './node-files.js';
 export { restoreFiles } from './restore-files.js';
 export { type FileProgress, sendFile, type SendFileOptions } from './send-file.js';
+export { isMarkOfFiles, type MarkedDirectory } from './used-services.js';

@@ -16,12 +16,10 @@ import {
   type ServiceRequest,
   toFolderName,
 } from './protocol.js';
+import { type MarkedDirectory, UsedServices } from './used-services.js';
 
 /** About 100 KB. */
 const RECORDS_PER_RESPONSE = 1_000;
-
-/** A node with a service requests its changes more often than this, also after failures. */
-const REQUEST_MEMORY_MS = 15_000;
 
 type FindBackup = (group: GroupStatus) => ReturnType<FileKeeperOptions['findBackup']>;
 
@@ -29,6 +27,7 @@ type FindBackup = (group: GroupStatus) => ReturnType<FileKeeperOptions['findBack
 export function keepFiles(
   services: readonly (readonly [string, Service])[],
   findBackup: FindBackup,
+  directory: MarkedDirectory | undefined,
 ): Feature {
   // A service may have further names, and is kept under its first.
   const names = new Map<Files, string>();
@@ -39,7 +38,7 @@ export function keepFiles(
     attach(group) {
       // The files are on the real disk, whose delays would make a simulation unrepeatable.
       const isNeeded = group.group === DEFAULT_GROUP && group.ports.clock === systemClock;
-      return isNeeded ? new NodeFiles(group, names, findBackup) : undefined;
+      return isNeeded ? new NodeFiles(group, names, findBackup, directory) : undefined;
     },
   };
 }
@@ -55,11 +54,16 @@ export class NodeFiles implements FeaturePart {
   readonly #stopping = new AbortController();
   /** See `Cursor`. */
   readonly #process: number;
-  /** The last request of a member for a service that this node lacks, with its monotonic time. */
-  #refused: { readonly service: string; readonly atMs: number } | undefined;
+  readonly #used: UsedServices;
 
-  constructor(group: GroupStatus, names: ReadonlyMap<Files, string>, findBackup: FindBackup) {
+  constructor(
+    group: GroupStatus,
+    names: ReadonlyMap<Files, string>,
+    findBackup: FindBackup,
+    directory: MarkedDirectory | undefined,
+  ) {
     this.#group = group;
+    this.#used = new UsedServices(directory, group.ports.logger);
     this.#process = group.ports.random();
     const shared = { group, findBackup: () => findBackup(group), signal: this.#stopping.signal };
     for (const [files, service] of names)
@@ -87,6 +91,7 @@ export class NodeFiles implements FeaturePart {
 
   maintain(): void {
     for (const keeper of this.#keepers.values()) keeper.maintain();
+    this.#noteFiles();
   }
 
   leaderFound(): void {
@@ -98,17 +103,26 @@ export class NodeFiles implements FeaturePart {
   }
 
   stopped(): void {
+    this.#noteFiles();
     this.#stopping.abort();
   }
 
   async close(): Promise<void> {
     await Promise.all([...this.#keepers.values()].map((keeper) => keeper.close()));
+    await this.#used.saved;
+  }
+
+  #noteFiles(): void {
+    for (const [service, { hasFiles }] of this.#keepers)
+      if (hasFiles !== undefined) this.#used.set(service, hasFiles);
   }
 
   async #listServices(): Promise<FileServices> {
-    const { address, ports } = this.#group;
-    if (this.#refused && ports.clock.monotonicMs() < this.#refused.atMs + REQUEST_MEMORY_MS) {
-      const message = `${address} lacks the service ${this.#refused.service}, which other nodes have; add it, or use one of those`;
+    const [lacking] = this.#used.names.difference(this.#keepers);
+    if (lacking !== undefined) {
+      const message =
+        `${this.#group.address} lacks the service ${lacking}, which has files; add it, or start a node that has it; ` +
+        'to abandon those files, start each node once with DECORAFT_WITHOUT=files';
       throw new DecoraftError('Unavailable', message, { data: { lacksService: true } });
     }
     if (this.#keepers.size === 0) throw new DecoraftError('Unimplemented', 'this node has no files');
@@ -117,7 +131,9 @@ export class NodeFiles implements FeaturePart {
     return { clusterId: this.#group.node!.members.clusterId, services: [...this.#keepers.keys()] };
   }
 
-  async #listChanges({ after, records, ...request }: ChangesRequest): Promise<Changes> {
+  async #listChanges({ after, hasFiles = true, records, ...request }: ChangesRequest): Promise<Changes> {
+    this.#assertMember(request);
+    if (!this.#keepers.has(request.service)) this.#used.set(request.service, hasFiles);
     const catalog = await this.#open(request);
     if (records.length > 0) await catalog.merge(records);
     const from = after?.process === this.#process ? after.position : 0;
@@ -130,6 +146,7 @@ export class NodeFiles implements FeaturePart {
   }
 
   async #readPart({ file, offset, ...request }: PartRequest): Promise<Uint8Array> {
+    this.#assertMember(request);
     const catalog = await this.#open(request);
     if (await catalog.store.isStored(file))
       return readFilePart(catalog.store.getPath(file.hash), file, offset);
@@ -138,12 +155,14 @@ export class NodeFiles implements FeaturePart {
     throw new DecoraftError('NotFound', message, { data: { isDeleted: !!record && isDeleted(record) } });
   }
 
-  #open({ clusterId, service }: ServiceRequest): Promise<FileCatalog> {
+  #assertMember({ clusterId }: ServiceRequest): void {
     if (clusterId !== getStartedNode(this.#group.host).members.clusterId)
       throw new DecoraftError('Unavailable', `this node is not a member of the cluster ${clusterId}`);
+  }
+
+  #open({ service }: ServiceRequest): Promise<FileCatalog> {
     const keeper = this.#keepers.get(service);
     if (keeper) return keeper.open();
-    this.#refused = { service, atMs: this.#group.ports.clock.monotonicMs() };
     throw new DecoraftError('Unimplemented', `this node has no service ${service}`, {
       data: { lacksService: true },
     });

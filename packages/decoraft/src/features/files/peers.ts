@@ -83,6 +83,7 @@ export class FilePeers {
         ...this.#createRequest(),
         after: this.#cursors.get(address),
         records,
+        hasFiles: catalog.hasFiles,
       };
       let changes: Changes;
       try {

@@ -6,7 +6,7 @@ import type { FileRecord } from './catalog.js';
 export const FILES_METHOD = {
   /**
    * Returns the {@link FileServices} of the node, after it has compared its records with the other nodes. Fails with
-   * `Unavailable` and the detail `lacksService` if they have a further service, or else with `Unimplemented` if it has none.
+   * `Unavailable` and the detail `lacksService` if a further service has files, or else with `Unimplemented` if it has none.
    */
   services: 'files-services',
   /** Takes a {@link ChangesRequest}, and returns {@link Changes}. Fails with the detail `lacksService` if that is so. */
@@ -37,6 +37,8 @@ export interface ChangesRequest extends ServiceRequest {
   readonly after: Cursor | undefined;
   /** The receiver merges these first. */
   readonly records: readonly FileRecord[];
+  /** Whether the sender's service has any file. Absent from `takeBackup`, and from a node of 1.0.0-rc.6. */
+  readonly hasFiles?: boolean;
 }
 
 export interface Changes {

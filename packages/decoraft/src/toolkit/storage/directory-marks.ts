@@ -40,9 +40,17 @@ export function readMarks(directory: string): Promise<readonly string[]> {
   return listNames(join(directory, MARKS_DIRECTORY));
 }
 
-/** Replaces the marks durably, and writes nothing if they are unchanged. The caller must hold the directory's lock. */
-export async function writeMarks(directory: string, marks: readonly string[]): Promise<void> {
-  const known = await readMarks(directory);
+/**
+ * Replaces marks durably, and writes nothing if they are unchanged. The caller must hold the directory's lock.
+ *
+ * @param isReplaced Selects the marks that `marks` replaces. All others stay.
+ */
+export async function writeMarks(
+  directory: string,
+  marks: readonly string[],
+  isReplaced: (mark: string) => boolean,
+): Promise<void> {
+  const known = (await readMarks(directory)).filter(isReplaced);
   const added = marks.filter((mark) => !known.includes(mark));
   const removed = known.filter((mark) => !marks.includes(mark));
   if (added.length + removed.length === 0) return;
