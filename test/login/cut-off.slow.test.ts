@@ -10,14 +10,12 @@ afterAll(() => cluster.close());
 
 it('a node without a majority answers users with Unavailable, and logs none of them out', async () => {
   const { secret } = cluster;
-  const logouts = new Logouts();
-  const options = { machines: authMachines, isRevoked: logouts.isRevoked };
+  const options = { machines: authMachines };
   await cluster.startAll(options);
   const leader = await cluster.findLeader();
   const [follower, other] = [...cluster.nodes.keys()].filter((id) => cluster.nodes.get(id) !== leader);
   const addresses = [cluster.peers[follower!]!];
   const { client: backend } = await cluster.connect({ secret }, addresses);
-  await logouts.follow(backend);
   const auth = createAuth(backend);
   const token = (await createLoginToken(auth, { headers: (await signUp(auth, 'ada')).headers, secret }))!;
   const { client: page } = await cluster.connect({ token: async () => token }, addresses);

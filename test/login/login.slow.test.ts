@@ -12,20 +12,17 @@ import { Handbook } from './generated/operations.js';
 import { createAuth, getCredentials, signUp, toRequestHeaders } from './support.js';
 
 const secret = createSecret();
-const logouts = new Logouts();
 const node = await startNode({
   id: 'a',
   peers: await freePeers(['a']),
   secret,
   dataDir: ':memory:',
   machines: { handbooks: entities(Handbook), ...authMachines },
-  isRevoked: logouts.isRevoked,
   logger: { log: () => undefined },
 });
 const cluster = await connect([node.address], {
   token: await createToken({ secret, id: 'web', roles: ['decoraft:backend'] }),
 });
-await logouts.follow(cluster);
 const auth = createAuth(cluster);
 afterAll(() => cluster.close().then(() => node.close()));
 
@@ -182,6 +179,29 @@ it.each([
     expect(await accepting.then(() => 'joined', String)).toMatch(isValid ? 'joined' : 'Invitation not found');
   },
 );
+
+it('follows the logouts in a placed group too, and keeps a rule of the application', async () => {
+  await using other = await startNode({
+    id: 'a',
+    peers: await freePeers(['a']),
+    secret,
+    dataDir: ':memory:',
+    machines: {},
+    groups: { login: () => ({ machines: authMachines }) },
+    isRevoked: ({ id }) => id === 'eve',
+    logger: { log: () => undefined },
+  });
+  await using backend = await connect([other.address], { secret });
+  const own = createAuth(backend.group('login'));
+  const { headers } = await signUp(own, 'ada');
+  const token = (await createLoginToken(own, { headers, secret }))!;
+  const open = (given: string) =>
+    connect([other.address], { token: given }).then((page) => page.close(), String);
+  expect(await open(token)).toBeUndefined();
+  expect(await open(await createToken({ secret, id: 'eve' }))).toMatch('revoked');
+  await own.api.signOut({ headers });
+  await expect.poll(() => open(token), { timeout: 20_000 }).toMatch('revoked');
+});
 
 it('refuses the tokens of logins until it has loaded the logouts', () => {
   const principal = { id: 'ada', roles: [] };

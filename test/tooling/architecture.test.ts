@@ -97,6 +97,7 @@ const FURTHER_ENTRIES = new Set([
   'membership/server/index.ts',
   'rpc/server/index.ts',
   'rpc/visitors/network.ts',
+  'server/group/revocation-lists.ts',
   'service/client.ts',
   'service/standard/index.ts',
   'sharding/server.ts',

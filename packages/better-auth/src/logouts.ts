@@ -23,8 +23,9 @@ interface Clients {
 }
 
 /**
- * Makes a node refuse the tokens of `createLoginToken` whose sessions have ended: by a logout, a revocation,
- * a ban, or the deletion or erasure of the user. Every node needs its own instance.
+ * Makes a server refuse the tokens of `createLoginToken` whose sessions have ended: by a logout, a revocation,
+ * a ban, or the deletion or erasure of the user. A node with `authMachines` does that by itself. Use this class
+ * for another server that accepts these tokens, with one instance for each server.
  *
  * It also refuses a user who has lost a membership or a role, if the partition of that organisation has not confirmed
  * the loss within five seconds. That lasts until the confirmation, and affects all her calls.
@@ -32,8 +33,8 @@ interface Clients {
  * @example
  * ```ts
  * const logouts = new Logouts();
- * const node = await startNode({ machines: { ...machines, ...authMachines }, isRevoked: logouts.isRevoked });
- * await logouts.follow(await connect([node.address], { secret }));
+ * const server = new RpcServer({ address, secret, isRevoked: logouts.isRevoked });
+ * await logouts.follow(await connect(nodeAddresses, { secret }));
  * ```
  */
 export class Logouts {
@@ -54,7 +55,7 @@ export class Logouts {
   }
 
   /**
-   * The option of `startNode`. For the token of a login, it throws until {@link follow} has resolved, and while the node
+   * The server's option of that name. For the token of a login, it throws until {@link follow} has resolved, and while the node
    * has received no logouts for eight seconds. The node then answers with `Unavailable`. It also throws for
    * any token of a user with an overdue revocation. Her pages then stay logged in, and reconnect.
    */
@@ -69,12 +70,10 @@ export class Logouts {
     if (this.#sessions.has(token.id.slice(TOKEN_PREFIX.length))) return true;
     if (this.#polledAtMs === undefined)
       throw new Error(
-        'the logouts are not loaded; call logouts.follow(cluster), and keep that connection open',
+        'the logouts are not loaded; wait for a majority of the nodes, and call logouts.follow(cluster) if you have created them with new Logouts()',
       );
     if (this.#clock.monotonicMs() - this.#polledAtMs > MAX_AGE_MS)
-      throw new Error(
-        'the logouts are outdated, because the connection of logouts.follow is closed or reaches no majority',
-      );
+      throw new Error('the logouts are outdated, because their connection is closed or reaches no majority');
     return false;
   };
 

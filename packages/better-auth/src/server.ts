@@ -7,11 +7,12 @@
  * - `queues.ts` shares the time of the web server among the callers of the login, and `hashing-pace.ts` limits
  *   the part that passwords take.
  * - `tokens.ts` connects the sessions of Better Auth with the tokens of the cluster, and `logouts.ts` revokes those.
+ *   `machines.ts` makes each node follow the logouts.
  *
  * @module
  */
 export { decoraftAdapter } from './adapter/adapter.js';
-export { machines as authMachines } from './generated/server.js';
 export { Logouts } from './logouts.js';
+export { authMachines } from './machines.js';
 export { queueByAddress, queueByUser } from './queues.js';
 export { createLoginToken, type LoginTokenOptions } from './tokens.js';

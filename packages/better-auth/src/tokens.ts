@@ -36,7 +36,7 @@ export interface LoginTokenOptions<Found> extends Pick<TokenOptions, 'secret'> {
 /**
  * Creates a token for the user who has sent a request. Returns `undefined` if no user is logged in, also for a
  * session that a plug-in has made up for an API key. The token lasts for five minutes,
- * or until its session expires. With `Logouts`, it also ends when its session is deleted.
+ * or until its session expires. It also ends when its session is deleted.
  *
  * @param auth The result of `betterAuth()`, with `decoraftAdapter` as its database.
  * @throws DecoraftError `InvalidArgument` if Better Auth has a `secondaryStorage`.

@@ -2,7 +2,7 @@ import { createInstances, DecoraftError, runDisposer } from '../toolkit/base/ind
 import { DASHBOARD_SERVICE } from '../toolkit/dashboard/index.js';
 import { Dashboards } from '../toolkit/dashboard/server.js';
 import { GroupBackup } from '../features/backup/index.js';
-import { keepFiles } from '../features/files/index.js';
+import { keepFiles, type MarkedDirectory } from '../features/files/index.js';
 import { createHttpApi, type HttpHandlers } from '../features/http/index.js';
 import {
   Declarations,
@@ -23,6 +23,7 @@ import {
   type Peers,
   type RaftService,
   reflect,
+  Revocations,
   type ServedGroup,
   StartChecks,
 } from '../toolkit/server/index.js';
@@ -128,7 +129,7 @@ const DRAIN_MS = 2_000;
  */
 export async function assembleNode(
   node: NodeDescription,
-  ports: NodePorts,
+  ports: NodePorts & { readonly directory?: MarkedDirectory | undefined },
   onGroups?: (groups: DecoraftNode['groups']) => void,
 ): Promise<DecoraftNode> {
   const { machines, membership = false, onFatal, placement: placing = node.groups && {} } = node;
@@ -141,7 +142,7 @@ export async function assembleNode(
   const server = createServer(node, ports);
   const advertise = node.advertise ?? findListedAddress(parsePeers(node.peers), node.id);
   const services = createInstances(node.services ?? {});
-  const files = keepFiles(listServices(services), (group) => group.findPart(GroupBackup));
+  const files = keepFiles(listServices(services), (group) => group.findPart(GroupBackup), ports.directory);
   const features = [...listFeatures(node.backup), files];
   const groups = new NodeGroups({ node: { ...node, advertise, features }, ports, server });
   const raft = groups.add(DEFAULT_GROUP, { machines, membership, onFatal });
@@ -157,6 +158,8 @@ export async function assembleNode(
   const listServed = (): readonly ServedGroup[] => [raft, ...(placement?.listServed() ?? [])];
   // A placed group does not check itself, because its errors must stop the start of every node.
   const checks = new StartChecks(server, ports.logger, () => placement?.listServed() ?? [], features);
+  // This node may receive the tokens of a placed group without having a replica of it.
+  const revocations = new Revocations(server, placement?.listServed() ?? [], raft.ports);
   const usePlacement = (): NodePlacement => {
     if (placement) return placement;
     throw new DecoraftError(
@@ -185,6 +188,7 @@ export async function assembleNode(
   const close = async (): Promise<void> => {
     health?.drain();
     await http.close();
+    await revocations.close();
     await (placement ? placement.close(() => groups.close()) : groups.close());
     await server.close({ drainMs: DRAIN_MS });
   };
@@ -199,6 +203,7 @@ export async function assembleNode(
     throw DecoraftError.from(thrown);
   }
   checks.warn();
+  revocations.follow(node.id);
   // Release waiting calls after the caller has received the node.
   ports.soon(started.resolve);
   return {

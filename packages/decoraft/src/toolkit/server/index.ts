@@ -6,7 +6,7 @@
  * - `group/`: `raft-service.ts` is the public API of one group. `assemble-group.ts` builds it, `group-lifecycle.ts` starts
  *   and stops it, and `group-status.ts` reports on it. `start-checks.ts` checks its machines first, and
  *   `cluster-bootstrap.ts` decides whether it creates or joins a cluster. `server-links.ts` shares connections, ticks and
- *   heartbeats between groups.
+ *   heartbeats between groups. `revocations.ts` follows the machines that `revocation-lists.ts` has marked.
  * - `group/feature.ts` is the seam for features. `operator-service.ts` is the base of their services for operators, and of
  *   the toolkit's own `admin.service.ts`.
  * - `admin/`: `cluster-admin.ts` inspects and changes a running group from outside.
@@ -64,6 +64,7 @@ export {
 } from './health/check-cluster.js';
 export { describePendingWrite, MAX_DELAY_MS } from './health/replica-problems.js';
 export { createReport, fetchReport } from './health/report.js';
+export { Revocations } from './group/revocations.js';
 export { StartChecks } from './group/start-checks.js';
 export { explainMissingFeature } from './group/missing-feature.js';
 export { MIN_SAFE_ZONES } from './health/zone-problems.js';

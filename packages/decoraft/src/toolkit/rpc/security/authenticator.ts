@@ -138,6 +138,8 @@ export function checkSecurityOptions(options: SecurityOptions): void {
 
 /** Identifies the clients of one server, whatever their transport. */
 export class Authenticator {
+  /** The checks that apply in addition to the option `isRevoked`, by the group that has their data. */
+  readonly revocations = new Map<string, NonNullable<SecurityOptions['isRevoked']>>();
   readonly #options: SecurityOptions;
   readonly #keys: readonly ClusterKeys[];
   readonly #openId: OpenIdVerifier | undefined;
@@ -211,7 +213,9 @@ export class Authenticator {
   isRevoked(principal: Principal, token?: TokenInfo): boolean | undefined {
     if (principal.id.startsWith('decoraft:node:')) return false;
     try {
-      return Boolean(assertSynchronous(this.#options.isRevoked?.(principal, token)));
+      if (assertSynchronous(this.#options.isRevoked?.(principal, token))) return true;
+      for (const isRevoked of this.revocations.values()) if (isRevoked(principal, token)) return true;
+      return false;
     } catch (thrown) {
       logRefusal(this.#refusals, `isRevoked() failed: ${getErrorMessage(thrown)}`);
       return undefined;

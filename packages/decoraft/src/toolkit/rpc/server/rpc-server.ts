@@ -206,6 +206,11 @@ export class RpcServer {
     return this.#security.authenticator?.isRevoked(principal) === true;
   }
 
+  /** @internal Adds or replaces a group's check, which works like the option `isRevoked`. */
+  setRevocations(group: string, isRevoked: NonNullable<RpcServer['options']['isRevoked']>): void {
+    this.#security.authenticator?.revocations.set(group, isRevoked);
+  }
+
   /** Returns the usage of a principal on this server; `undefined` if it has no quotas. Do not keep it. */
   getAccount(principal: Principal): Account | undefined {
     return this.#scope.gate.accounts.get(principal);

@@ -47,6 +47,7 @@ import {
 import { type RaftServiceOptions, resolveGroupOptions } from './options.js';
 import { findListedAddress, isWildcard, parsePeers, type Peers } from './peers.js';
 import { RaftEventEmitter } from './raft-events.js';
+import { Revocations } from './revocations.js';
 import { StartChecks } from './start-checks.js';
 
 /**
@@ -65,6 +66,7 @@ export class RaftService extends RaftEventEmitter {
   readonly #joiner: ClusterJoiner;
   /** A placed group has none: its node checks all declared groups. */
   readonly #checks: StartChecks | undefined;
+  #revocations: Revocations | undefined;
 
   /** @throws DecoraftError `InvalidArgument` for an unknown or invalid option. */
   constructor(given: RaftServiceOptions) {
@@ -85,7 +87,7 @@ export class RaftService extends RaftEventEmitter {
   }
 
   /** @internal The defaults of `Membership.attach`. */
-  get ports(): Pick<RaftServiceOptions, 'clock' | 'logger' | 'random'> & {
+  get ports(): Required<Pick<RaftServiceOptions, 'clock' | 'logger' | 'random'>> & {
     readonly transport?: Dialer | undefined;
   } {
     const { clock, logger, random } = this.#lifecycle.ports;
@@ -207,6 +209,7 @@ export class RaftService extends RaftEventEmitter {
     assertNotReplaying();
     this.#checks?.assertSafe();
     const { clock, logger } = this.#lifecycle.ports;
+    this.#revocations ??= new Revocations(this.#options.server, [this], this.ports);
     let noteCode: (() => void) | undefined;
     await this.#lifecycle.start(location, (log) => {
       // The directory of a simulated node is not on this computer's disk.
@@ -215,6 +218,7 @@ export class RaftService extends RaftEventEmitter {
       return prepare(log);
     });
     noteCode?.();
+    this.#revocations.follow(this.id);
     this.#checks?.warn();
   }
 
@@ -503,7 +507,7 @@ export class RaftService extends RaftEventEmitter {
   ): Promise<void> {
     this.#joiner.close();
     this.#checks?.close();
-    await this.#lifecycle.close(options.handOver);
+    await Promise.all([this.#revocations?.close(), this.#lifecycle.close(options.handOver)]);
   }
 
   /** @throws DecoraftError `Unavailable` before the node has started and after it was closed. */
