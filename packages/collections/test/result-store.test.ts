@@ -1,6 +1,6 @@
 import { simulateWith } from 'decoraft/internal/testing';
 import { testMachine } from 'decoraft/testing';
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import { seeds } from '../../../test/support/seeds.js';
 import { sleep } from '../src/support/calls.js';
 import { Cache, IdempotencyKeys } from '../src/client.js';
@@ -36,6 +36,15 @@ it('one caller loads, however long it takes; errors and invalidated loads are no
     await sleep(500);
     await open().delete('b');
     expect([await outdated, await cache.get('b')]).toEqual([2, undefined]);
+  }));
+
+it('by default, one scope has room for more than a day of one idempotency key per second', () =>
+  runScenario(async ({ client }) => {
+    const command = vi.spyOn(client, 'command');
+    await new IdempotencyKeys(client, 'store').run('a', () => 0);
+    const policy = command.mock.calls[0]![0].args.at(-1) as { maxEntries: number; ttlMs: number };
+    // A scope may fill half of the store.
+    expect(policy.maxEntries / 2 / (policy.ttlMs / 1_000)).toBeGreaterThan(5);
   }));
 
 it('a key passes from a dead process to the next, is replayed, and is never evicted', () =>

@@ -70,10 +70,10 @@ export class IdempotencyKeys {
    * @throws DecoraftError `InvalidArgument` for numbers that are not positive integers, and for `actAs`.
    */
   constructor(cluster: Cluster, machine: string, options: IdempotencyOptions = {}) {
-    const { timeoutMs = 600_000, ttlMs = 86_400_000, waitMs = 0 } = options;
+    const { maxEntries = 1_000_000, timeoutMs = 600_000, ttlMs = 86_400_000, waitMs = 0 } = options;
     if (waitMs !== 0) checkPositive({ waitMs });
     checkPositive({ timeoutMs }, MAX_TIMER_MS);
-    this.#flights = new SingleFlight(cluster, machine, { ...options, ttlMs, mayEvict: false });
+    this.#flights = new SingleFlight(cluster, machine, { ...options, maxEntries, ttlMs, mayEvict: false });
     this.#waitMs = waitMs;
     this.#timeoutMs = timeoutMs;
   }

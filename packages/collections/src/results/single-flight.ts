@@ -15,7 +15,7 @@ import { ResultStoreClient } from './generated/result-store.client.js';
 import type { ClaimResponse, StorePolicy } from './result-store.machine.js';
 
 export interface StoreOptions {
-  /** Maximum number of keys; 100,000 by default. */
+  /** Maximum number of keys; by default 100,000 in a `Cache`, and 1,000,000 in `IdempotencyKeys`. */
   readonly maxEntries?: number;
   /** Maximum size of keys and values, counting 3 bytes per character; 256 MiB by default. */
   readonly maxBytes?: number;
