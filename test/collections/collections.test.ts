@@ -70,7 +70,7 @@ it('a map stores any data in order, and supports compare-and-set by value and by
   );
   expect(await users.compareAndSet('crew/ada', ada, { name: 'nobody' })).toBe(false);
   const { version = 0 } = (await users.getEntry('crew/ada')) ?? {};
-  expect(await users.setIfVersion('crew/ada', version, ada)).toBe(version + 1);
+  expect(await users.setIfVersion('crew/ada', version, ada)).toBeGreaterThan(version);
   expect(await users.setIfVersion('crew/ada', version, { name: 'too late' })).toBeUndefined();
   for (let number = 0; number < 5; number++) await users.set(`crew/${number}`, { name: `${number}` });
   const keys = await Array.fromAsync(users.keys({ prefix: 'crew/', limit: 2 }));
@@ -124,9 +124,11 @@ it('sets, values and counters work through their clients', async () => {
 
   const settings = new ValueClient<{ readonly color: string }>(ann, 'settings');
   expect(await settings.get()).toBeUndefined();
-  expect(await settings.setIfVersion(0, { color: 'red' })).toBe(1);
+  const first = (await settings.setIfVersion(0, { color: 'red' }))!;
   expect(await settings.compareAndSet({ color: 'red' }, { color: 'green' })).toBe(true);
-  expect(await settings.getVersioned()).toEqual({ value: { color: 'green' }, version: 2 });
+  const { value, version } = await settings.getVersioned();
+  expect(value).toEqual({ color: 'green' });
+  expect(version).toBeGreaterThan(first);
 
   const visits = new CounterClient(bob, 'visits');
   const sums = await Promise.all(Array.from({ length: 20 }, () => visits.increment()));

@@ -99,12 +99,13 @@ it('progress and results reach the producer, and only a successful attempt forwa
     );
     const run = async (item: string, keepResult = true) =>
       queue.result((await queue.enqueue(item, { keepResult })).id);
-    expect([await run('a'), await queue.result(1), await run('b')]).toEqual(['A', 'A', 'B']);
-    await expect(queue.result(1)).rejects.toThrow('NotFound');
+    const { id: first } = await queue.enqueue('a', { keepResult: true });
+    expect([await queue.result(first), await queue.result(first), await run('b')]).toEqual(['A', 'A', 'B']);
+    await expect(queue.result(first)).rejects.toThrow('NotFound');
     await expect(run('no data')).rejects.toThrow('has failed');
     await expect(run('x'.repeat(30_000))).rejects.toThrow('above the limit');
     await expect(run('blocked')).rejects.toThrow('queue full is full');
-    await run('no data', false);
+    await expect(run('no data', false)).rejects.toThrow('check keepResult');
     expect(await receiveAll(new Queue(client, 'queues', 'next'))).toEqual(['a', 'b', 'no data']);
     const seen = [];
     for await (const change of changes) if (seen.push(change) === 3) break;
@@ -115,6 +116,22 @@ it('progress and results reach the producer, and only a successful attempt forwa
     await expect(queue.result(id, { signal: end.signal })).rejects.toThrow('enough');
     await consuming;
   }));
+
+it.each([
+  ['without keepResult', false, 1_000],
+  ['with maxResults 0', true, 0],
+])('%s, an early and a late caller of result receive the same error', (_, keepResult, maxResults) =>
+  runScenario(async ({ client }) => {
+    const queue = new Queue(client, 'queues', 'q');
+    await queue.configure({ maxResults });
+    const { id } = await queue.enqueue('a', { keepResult });
+    const early = queue.result(id).catch(String);
+    await sleep(500);
+    await (await queue.receive())[0]!.acknowledge({ result: 'A' });
+    expect(await early).toMatch(/NotFound.*check keepResult/);
+    expect(await queue.result(id).catch(String)).toBe(await early);
+  }),
+);
 
 it('waiting items are listed, promoted and drained, and delivered ones stay', () =>
   runScenario(async ({ client }) => {

@@ -276,14 +276,18 @@ it(
           }
         };
         let items = 0;
+        let lastId = 0;
         let gone = 0;
         for (const action of script) {
           const ann = personAt(0);
           switch (action.kind) {
-            case 'enqueue':
-              expect(enqueue(ann, items, { delayMs: action.delayMs }).id).toBe(++items);
-              assertNotified(model.enqueue(items, action.delayMs));
+            case 'enqueue': {
+              const { id } = enqueue(ann, items++, { delayMs: action.delayMs });
+              expect(id).toBeGreaterThan(lastId);
+              lastId = id;
+              assertNotified(model.enqueue(id, action.delayMs));
               break;
+            }
             case 'receive': {
               const { shouldWait, max, visibilityMs } = action;
               const answer = receive(personAt(action.who), { shouldWait, max, visibilityMs });

@@ -10,8 +10,9 @@ export class Inbox extends StateMachine {
   @cmd post(to: string, letter: string): void {
     this.send(Inbox, 'inboxes', to).receive(letter);
   }
-  @cmd postLater(delayMs: number, to: string, letter: string): void {
+  @cmd postLater(delayMs: number, to: string, letter: string): number {
     this.reminder = this.schedule(delayMs, 'post', to, letter);
+    return this.reminder;
   }
   @cmd postAndLeave(to: string): void {
     this.post(to, 'farewell');

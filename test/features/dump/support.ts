@@ -13,7 +13,7 @@ export let workspace: Workspace;
 export function useWorkspace(): void {
   beforeEach(() => {
     workspace = new Workspace({
-      'app.mjs': 'export const { machines, placement } = createCode();',
+      'app.mjs': 'export const { machines, membership, placement } = createCode();',
       '.env': `DECORAFT_SECRET=${secret}`,
     }).install();
   });

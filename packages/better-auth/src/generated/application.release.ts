@@ -5,6 +5,7 @@ import * as external1 from 'decoraft/generated/server';
 import { Application } from 'decoraft/generated/server';
 import { read as release3_bda7d92de30b } from '../releases/0003-bda7d92de30b.release.js';
 import { read as release7_88b292dbeee6 } from '../releases/0007-88b292dbeee6.release.js';
+import { read as release8_b60485680dbe } from '../releases/0008-b60485680dbe.release.js';
 import { read as part_7a7ea300cc78 } from '../releases/parts/auth-change-class.7a7ea300cc78.release.js';
 import { read as part_55ae4cb2afcb } from '../releases/parts/auth-change-machine-ts.55ae4cb2afcb.release.js';
 import { read as part_3593755420d4 } from '../releases/parts/auth-logouts-class.3593755420d4.release.js';
@@ -16,7 +17,9 @@ import { read as part_30a9277e6610 } from '../releases/parts/auth-record-class.3
 import { read as part_408315c58c1f } from '../releases/parts/auth-record-machine-ts.408315c58c1f.release.js';
 import { read as part_e455f4417806 } from '../releases/parts/auth-record-machine-ts.e455f4417806.release.js';
 import { read as part_4ba0c47c526b } from '../releases/parts/auth-store-class.4ba0c47c526b.release.js';
+import { read as part_55ec1079ddad } from '../releases/parts/auth-store-class.55ec1079ddad.release.js';
 import { read as part_58ed18ccb606 } from '../releases/parts/auth-store-class.58ed18ccb606.release.js';
+import { read as part_04f8ad6d871c } from '../releases/parts/auth-store-machine-ts.04f8ad6d871c.release.js';
 import { read as part_32dc22710b76 } from '../releases/parts/auth-store-machine-ts.32dc22710b76.release.js';
 import { read as part_551535168339 } from '../releases/parts/auth-store-machine-ts.551535168339.release.js';
 import { read as part_2bb56a214eac } from '../releases/parts/constraints-ts.2bb56a214eac.release.js';
@@ -32,8 +35,8 @@ import { read as part_1482ee073186 } from '../releases/parts/search-ts.1482ee073
 
 export const application: Application = new Application({
   name: '@decoraft/better-auth',
-  id: '88b292dbeee6',
-  number: 7,
+  id: 'b60485680dbe',
+  number: 8,
   externals: {
     'decoraft': external0,
     'decoraft/generated/server': external1,
@@ -41,6 +44,7 @@ export const application: Application = new Application({
   manifests: [
     release3_bda7d92de30b,
     release7_88b292dbeee6,
+    release8_b60485680dbe,
   ],
   parts: {
     '3593755420d4': part_3593755420d4,
@@ -67,5 +71,7 @@ export const application: Application = new Application({
     '408315c58c1f': part_408315c58c1f,
     '55ae4cb2afcb': part_55ae4cb2afcb,
     '551535168339': part_551535168339,
+    '55ec1079ddad': part_55ec1079ddad,
+    '04f8ad6d871c': part_04f8ad6d871c,
   },
 });

@@ -7,6 +7,7 @@ import { Application } from 'decoraft/generated/server';
 import { read as release8_e50a81009da4 } from '../releases/0008-e50a81009da4.release.js';
 import { read as release9_d4c3a39a4dfa } from '../releases/0009-d4c3a39a4dfa.release.js';
 import { read as release10_dded2cb1d732 } from '../releases/0010-dded2cb1d732.release.js';
+import { read as release11_a2e22bebab04 } from '../releases/0011-a2e22bebab04.release.js';
 import { read as part_aa2b9d7088c0 } from '../releases/parts/activity-ts.aa2b9d7088c0.release.js';
 import { read as part_a199c6684761 } from '../releases/parts/barriers-class.a199c6684761.release.js';
 import { read as part_d9c3baf68a02 } from '../releases/parts/barriers-machine-ts.d9c3baf68a02.release.js';
@@ -20,6 +21,7 @@ import { read as part_b637abf088b8 } from '../releases/parts/counter-class.b637a
 import { read as part_2ad6908d1d55 } from '../releases/parts/counter-machine-ts.2ad6908d1d55.release.js';
 import { read as part_337d37a33558 } from '../releases/parts/cron-dashboard-ts.337d37a33558.release.js';
 import { read as part_396eebddee4d } from '../releases/parts/cron-dashboard-ts.396eebddee4d.release.js';
+import { read as part_7419e38f4322 } from '../releases/parts/cron-dashboard-ts.7419e38f4322.release.js';
 import { read as part_6ac51d1f56b8 } from '../releases/parts/cron-jobs-class.6ac51d1f56b8.release.js';
 import { read as part_b2820b8e1361 } from '../releases/parts/cron-jobs-class.b2820b8e1361.release.js';
 import { read as part_8ee44e37ef7b } from '../releases/parts/cron-jobs-machine-ts.8ee44e37ef7b.release.js';
@@ -38,20 +40,26 @@ import { read as part_fbbd63ee23e9 } from '../releases/parts/pages-class.fbbd63e
 import { read as part_2c31e36f9ba2 } from '../releases/parts/pages-machine-ts.2c31e36f9ba2.release.js';
 import { read as part_ae124ae245b1 } from '../releases/parts/queue-index-ts.ae124ae245b1.release.js';
 import { read as part_bda4fdb8dfd3 } from '../releases/parts/queue-items-ts.bda4fdb8dfd3.release.js';
+import { read as part_6fcd3867758a } from '../releases/parts/queue-state-ts.6fcd3867758a.release.js';
 import { read as part_98396a20f9db } from '../releases/parts/queue-state-ts.98396a20f9db.release.js';
 import { read as part_12aa62eff817 } from '../releases/parts/queue-transitions-ts.12aa62eff817.release.js';
 import { read as part_835bc4b5b776 } from '../releases/parts/queue-transitions-ts.835bc4b5b776.release.js';
+import { read as part_973f27291436 } from '../releases/parts/queue-transitions-ts.973f27291436.release.js';
 import { read as part_2b1cadd381f3 } from '../releases/parts/queues-class.2b1cadd381f3.release.js';
+import { read as part_7d1bb5438948 } from '../releases/parts/queues-class.7d1bb5438948.release.js';
 import { read as part_dad8edf0c7f0 } from '../releases/parts/queues-class.dad8edf0c7f0.release.js';
 import { read as part_3a90920450e3 } from '../releases/parts/queues-dashboard-ts.3a90920450e3.release.js';
 import { read as part_e4c5429e8d6b } from '../releases/parts/queues-dashboard-ts.e4c5429e8d6b.release.js';
+import { read as part_efbcb63c8e83 } from '../releases/parts/queues-dashboard-ts.efbcb63c8e83.release.js';
 import { read as part_d3ac409e44ad } from '../releases/parts/queues-machine-ts.d3ac409e44ad.release.js';
 import { read as part_ea9b3bc17aaa } from '../releases/parts/rate-limits-class.ea9b3bc17aaa.release.js';
 import { read as part_200c65a122e8 } from '../releases/parts/rate-limits-machine-ts.200c65a122e8.release.js';
 import { read as part_c0ef405d44df } from '../releases/parts/removal-ts.c0ef405d44df.release.js';
+import { read as part_6c5ec0d73a0b } from '../releases/parts/replicated-map-class.6c5ec0d73a0b.release.js';
 import { read as part_9056ecb215b9 } from '../releases/parts/replicated-map-class.9056ecb215b9.release.js';
 import { read as part_eccd1899703b } from '../releases/parts/replicated-map-class.eccd1899703b.release.js';
 import { read as part_f648ca8938c3 } from '../releases/parts/replicated-map-class.f648ca8938c3.release.js';
+import { read as part_4a7be8e7d9b7 } from '../releases/parts/replicated-map-machine-ts.4a7be8e7d9b7.release.js';
 import { read as part_66cd20586773 } from '../releases/parts/replicated-map-machine-ts.66cd20586773.release.js';
 import { read as part_97b4bbd21e2e } from '../releases/parts/replicated-map-machine-ts.97b4bbd21e2e.release.js';
 import { read as part_9d209f5b71e5 } from '../releases/parts/replicated-map-machine-ts.9d209f5b71e5.release.js';
@@ -65,14 +73,16 @@ import { read as part_ef5d25d09608 } from '../releases/parts/semaphores-class.ef
 import { read as part_670dc0474c39 } from '../releases/parts/semaphores-machine-ts.670dc0474c39.release.js';
 import { read as part_3bd9aee9dc0b } from '../releases/parts/sorted-keys-ts.3bd9aee9dc0b.release.js';
 import { read as part_0966a7f74ca7 } from '../releases/parts/store-scopes-ts.0966a7f74ca7.release.js';
+import { read as part_9e7d5771bf6b } from '../releases/parts/value-class.9e7d5771bf6b.release.js';
 import { read as part_a59975e72dcb } from '../releases/parts/value-class.a59975e72dcb.release.js';
 import { read as part_a69c21ee107e } from '../releases/parts/value-machine-ts.a69c21ee107e.release.js';
+import { read as part_e6ec428203db } from '../releases/parts/value-machine-ts.e6ec428203db.release.js';
 import { read as part_8b5e87649c6a } from '../releases/parts/wait-line-ts.8b5e87649c6a.release.js';
 
 export const application: Application = new Application({
   name: '@decoraft/collections',
-  id: 'dded2cb1d732',
-  number: 10,
+  id: 'a2e22bebab04',
+  number: 11,
   externals: {
     'decoraft': external0,
     'decoraft/client': external1,
@@ -82,6 +92,7 @@ export const application: Application = new Application({
     release8_e50a81009da4,
     release9_d4c3a39a4dfa,
     release10_dded2cb1d732,
+    release11_a2e22bebab04,
   ],
   parts: {
     'a199c6684761': part_a199c6684761,
@@ -145,5 +156,14 @@ export const application: Application = new Application({
     'e4c5429e8d6b': part_e4c5429e8d6b,
     '97b4bbd21e2e': part_97b4bbd21e2e,
     'afdc32158e47': part_afdc32158e47,
+    '7d1bb5438948': part_7d1bb5438948,
+    '6c5ec0d73a0b': part_6c5ec0d73a0b,
+    '9e7d5771bf6b': part_9e7d5771bf6b,
+    '7419e38f4322': part_7419e38f4322,
+    '6fcd3867758a': part_6fcd3867758a,
+    '973f27291436': part_973f27291436,
+    'efbcb63c8e83': part_efbcb63c8e83,
+    '4a7be8e7d9b7': part_4a7be8e7d9b7,
+    'e6ec428203db': part_e6ec428203db,
   },
 });

@@ -50,7 +50,7 @@ export interface EphemeralEnd extends EphemeralName {
 export interface MapEntry {
   readonly key: string;
   readonly value: Data;
-  /** Version of the map when this entry was last set. Unique, and grows with every change of any entry. */
+  /** Version of the map when this entry was last set. Grows with every change of any entry, also across restores. */
   readonly version: number;
   /**
    * When the entry expires unless it is touched: log time, in milliseconds since 1970. Absent if it never

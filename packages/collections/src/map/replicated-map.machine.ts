@@ -252,7 +252,7 @@ export class ReplicatedMap extends StateMachine {
     const current = this.find(key);
     if (condition?.kind === 'value' && !isSameData(current?.value, condition.expected)) return undefined;
     if (condition?.kind === 'version' && (current?.version ?? 0) !== condition.version) return undefined;
-    const id = this.version + 1;
+    const id = this.getNextVersion();
     this.put(key, value, { ...options, ephemeral: true }, id);
     return { entry: { id, session: this.context.session! }, previous: current?.value };
   }
@@ -384,13 +384,19 @@ export class ReplicatedMap extends StateMachine {
     const expiry = ttlMs === undefined ? undefined : this.createExpiry(ttlMs);
     const owner = ephemeral ? session : undefined;
     this.finishRemoval(key);
-    const version = ++this.version;
+    const version = this.getNextVersion();
+    this.version = version;
     const before = this.stored.get(key);
     if (before?.id !== id) this.notifyOwner(key, before, 'replaced');
     const entry = { value, version, expiry, owner };
     this.store(key, id === undefined ? entry : { ...entry, id });
     this.notify({ kind: 'set', key, value, version });
     return version;
+  }
+
+  /** A restore takes `version` back, but raises the index. So a version from before it matches no later entry. */
+  private getNextVersion(): number {
+    return Math.max(this.version + 1, this.context.index);
   }
 
   /** Returns the entry unless it has expired. */
@@ -488,7 +494,7 @@ export class ReplicatedMap extends StateMachine {
   }
 
   private notifyRemoved(key: string, reason: RemovalReason): void {
-    this.version += 1;
+    this.version = this.getNextVersion();
     this.notify({ kind: 'removed', key, version: this.version, reason });
   }
 

@@ -70,6 +70,12 @@ export interface ItemStatus {
   readonly reason?: string;
 }
 
+/** The last state of an item. */
+export interface ItemEnd extends ItemStatus {
+  /** Set if the item has completed, and the queue has not stored its result. */
+  readonly lacksResult?: boolean;
+}
+
 /** Effects that take place together with an acknowledgement, and therefore exactly once. */
 export interface Completion {
   /** Stored if the item has `keepResult`. At most 64 KiB, counting 3 bytes per character. */
@@ -264,7 +270,7 @@ export interface EnqueueRequest {
 
 /** Result of `enqueue`. */
 export interface Enqueued {
-  /** ID of the item, or of the earlier one if this is a duplicate. Grows with every item. */
+  /** ID of the item, or of the earlier one if this is a duplicate. Grows with every item, also across restores. */
   readonly id: number;
   readonly isDuplicate: boolean;
 }

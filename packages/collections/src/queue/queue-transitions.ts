@@ -26,6 +26,7 @@ import {
   createQueueState,
   type Delivered,
   type EnqueueRequest,
+  type ItemEnd,
   type ItemStatus,
   isUnused,
   type QueueDeliveryNotice,
@@ -69,7 +70,7 @@ export abstract class QueueTransitions extends StateMachine {
   @sub onChanged = event<(name: string) => ItemStatus>();
 
   /** Notifies when this item completes, fails or is removed. */
-  @sub onEnded = event<(name: string, id: number) => ItemStatus>();
+  @sub onEnded = event<(name: string, id: number) => ItemEnd>();
 
   protected get index(): QueueIndex {
     return this.#index;
@@ -162,7 +163,8 @@ export abstract class QueueTransitions extends StateMachine {
     queue: QueueState,
     { body, deduplicationId, delayMs, options }: EnqueueRequest,
   ): number {
-    const id = this.lastItem + 1;
+    // Other systems keep the ID as an idempotency key. A restore takes `lastItem` back, but raises the index.
+    const id = Math.max(this.lastItem + 1, this.context.index);
     const waitMs = toWaitMs(delayMs);
     if (waitMs > 0) queue.delayed.set(id, this.addTask(waitMs, { kind: 'endDelay', queue: name, id }));
     this.lastItem = id;
@@ -201,7 +203,8 @@ export abstract class QueueTransitions extends StateMachine {
     releaseDeduplicationId(queue, queue.items.get(status.id)!, status.state);
     this.deleteItem(name, queue, status.id);
     this.onChanged(name).notify(status);
-    this.onEnded(name, status.id).notify(status);
+    const lacksResult = status.state === 'completed' && !queue.results.has(status.id);
+    this.onEnded(name, status.id).notify(lacksResult ? copyWith(status, { lacksResult }) : status);
     this.dispatch(name, queue);
     this.save(name, queue);
   }

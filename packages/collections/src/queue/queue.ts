@@ -48,7 +48,7 @@ export interface ReceiveOptions extends WaitOptions {
 
 /** An item that this client may process until its visibility timeout ends. */
 export interface Delivery<Item> {
-  /** ID of the item. Grows with every enqueued item. */
+  /** ID of the item. Grows with every enqueued item, in steps of any size, and also across restores. Needs 64 bits. */
   readonly id: number;
   readonly item: Item;
   /**
@@ -310,7 +310,7 @@ export class Queue<Item = Data> {
    * Waits for the result of an item that was enqueued with `keepResult`. Uses one subscription meanwhile.
    *
    * @throws DecoraftError `CommandRejected` if the item has used all its attempts; `NotFound` if it was
-   *   removed, or its result is not stored; `SessionExpired`; and the signal's reason.
+   *   removed, or has completed without a stored result; `SessionExpired`; and the signal's reason.
    */
   async result(id: number, options: Pick<WaitOptions, 'signal'> = {}): Promise<Data | undefined> {
     const what = `item ${id} of queue ${this.name}`;
@@ -360,7 +360,7 @@ export class Queue<Item = Data> {
 
   /**
    * Deletes the item of this receipt after it was processed. For receipts stored elsewhere; otherwise use
-   * {@link Delivery}. Discard stored receipts at a restore, because the new cluster issues the same numbers again.
+   * {@link Delivery}.
    *
    * @throws StaleReceipt if another receiver may have the item, or it was acknowledged already.
    */
@@ -455,7 +455,8 @@ export class Queue<Item = Data> {
       await ends.ready;
       const status = await queues.getStatus(this.name, id);
       if (!status || status.state === 'completed' || status.state === 'failed') return status;
-      for await (const end of ends) return end;
+      // Without a stored result, an early caller must receive the same error as a late one.
+      for await (const end of ends) return end.lacksResult ? undefined : end;
       options.signal?.throwIfAborted();
       throw new DecoraftError('Cancelled', 'the client was closed');
     } finally {

@@ -6,7 +6,7 @@ import type { Data } from '../support/data.js';
 export interface VersionedValue {
   /** `undefined` if no value is set. */
   readonly value: Data | undefined;
-  /** The number of changes so far: 0 before the first. Never decreases. */
+  /** 0 before the first change. Each change has a higher version than all earlier ones, also across restores. */
   readonly version: number;
 }
 
@@ -81,7 +81,8 @@ export class Value extends StateMachine {
   private change(value: Data | undefined): Data | undefined {
     const previous = this.value;
     this.value = value;
-    this.version += 1;
+    // A restore takes `version` back, but raises the index. So a version from before it matches no later value.
+    this.version = Math.max(this.version + 1, this.context.index);
     this.onChanged().notify({ value, version: this.version });
     return previous;
   }

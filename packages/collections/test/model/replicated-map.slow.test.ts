@@ -169,6 +169,7 @@ class Pair {
 
   take(step: Step): void {
     const { log, twin } = this;
+    twin.index = log.index + 1;
     if (step.kind === 'wait') return log.wait(step.durationMs);
     if (step.kind === 'join') return log.join();
     if (step.kind === 'pass') {
@@ -286,10 +287,11 @@ describe('a replicated map', () => {
     log.command(ann, 'watch', 'a/');
     log.join();
     log.command(ann, 'set', 'a/2', 'heard', { ephemeral: true });
+    const version = log.index;
     log.command(bob, 'watch', 'a');
     log.end(ann);
     log.command(bob, 'set', 'a/3', 'unheard');
-    expect(log.received(received)).toEqual([{ kind: 'set', key: 'a/2', value: 'heard', version: 2 }]);
+    expect(log.received(received)).toEqual([{ kind: 'set', key: 'a/2', value: 'heard', version }]);
     expect(log.query('has', 'a/2')).toBe(false);
     log.assertAgreement();
   });

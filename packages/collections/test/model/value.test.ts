@@ -20,9 +20,14 @@ interface State {
   readonly version: number;
 }
 
-function next(state: State, input: Input): { readonly state: State; readonly output: unknown } {
+/** @param index That of the command's entry. */
+function next(
+  state: State,
+  input: Input,
+  index: number,
+): { readonly state: State; readonly output: unknown } {
   const { value, version } = state;
-  const changed = (to: Data | undefined): State => ({ value: to, version: version + 1 });
+  const changed = (to: Data | undefined): State => ({ value: to, version: index });
   switch (input.kind) {
     case 'get':
       return { state, output: state };
@@ -36,7 +41,7 @@ function next(state: State, input: Input): { readonly state: State; readonly out
     }
     default: {
       const isEqual = version === input.version;
-      return { state: isEqual ? changed(input.value) : state, output: isEqual ? version + 1 : undefined };
+      return { state: isEqual ? changed(input.value) : state, output: isEqual ? index : undefined };
     }
   }
 }
@@ -49,7 +54,7 @@ const anyInput: fc.Arbitrary<Input> = fc.oneof(
     expected: fc.option(anyData, { nil: undefined }),
     value: anyData,
   }),
-  fc.record({ kind: fc.constant('setIfVersion'), version: fc.nat(10), value: anyData }),
+  fc.record({ kind: fc.constant('setIfVersion'), version: fc.nat(15), value: anyData }),
 );
 
 describe('a value', () => {
@@ -63,7 +68,7 @@ describe('a value', () => {
         let state: State = { value: undefined, version: 0 };
         for (const [at, input] of inputs.entries()) {
           if (at === joinAt) log.join();
-          const expected = next(state, input);
+          const expected = next(state, input, log.index + 1);
           expect(execute(log, session, input)).toEqual(expected.output);
           if (expected.state !== state) changes.push(expected.state);
           state = expected.state;
@@ -89,11 +94,10 @@ describe('a value', () => {
     const model = sequentialModel<State, Input, unknown>({
       name: 'value',
       initial: () => ({ value: undefined, version: 0 }),
-      apply: next,
-      key: ({ value, version }) => `${version}/${canonicalKey(value)}`,
-      changesNothing: ({ kind }, output) =>
-        kind === 'get' || output === false || (kind === 'setIfVersion' && output === undefined),
-      isPast: (state, { kind }, output) => kind === 'get' && state.version > (output as State).version,
+      // The model cannot predict an index. Each value is written once, so it stands for its version.
+      apply: (state, input) => next(state, input, 0),
+      key: ({ value }) => canonicalKey(value),
+      changesNothing: ({ kind }, output) => kind === 'get' || output === false,
     });
     let returned = 0;
     for (const seed of seeds(4, 11)) {
@@ -104,13 +108,18 @@ describe('a value', () => {
           const leader = new ValueClient<string>(client, 'leader');
           const chance = random();
           const value = `${name}/${round}`;
-          const seen = await record({ kind: 'get' }, () => leader.getVersioned());
+          let version = 0;
+          const seen = await record({ kind: 'get' }, async () => {
+            const read = await leader.getVersioned();
+            ({ version } = read);
+            return { value: read.value, version: 0 };
+          });
           if (!seen) return;
           if (chance < 0.2) await record({ kind: 'set', value }, () => leader.set(value));
           else if (chance < 0.3) await record({ kind: 'clear' }, () => leader.clear());
-          else if (chance < 0.6) {
-            const { version } = seen;
-            await record({ kind: 'setIfVersion', version, value }, () => leader.setIfVersion(version, value));
+          else if (chance < 0.6 && seen.value !== undefined) {
+            const input = { kind: 'compareAndSet', expected: seen.value, value };
+            await record(input, async () => (await leader.setIfVersion(version, value)) !== undefined);
           } else {
             const { value: expected } = seen;
             await record({ kind: 'compareAndSet', expected, value }, () =>

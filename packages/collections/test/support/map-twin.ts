@@ -16,6 +16,8 @@ interface TwinEntry {
 /** A naive model of a replicated map, which scans all entries for every call. */
 export class MapTwin {
   readonly entries = new Map<string, TwinEntry>();
+  /** The index of the entry that causes the next changes. */
+  index = 0;
   readonly #notify: (change: MapChange) => void;
   #version = 0;
   #nowMs = 0;
@@ -44,7 +46,7 @@ export class MapTwin {
   set(session: number, key: string, value: Data, { ephemeral, ttlMs }: SetOptions): Data | undefined {
     const previous = this.entries.get(key)?.value;
     const life = ttlMs === undefined ? undefined : this.#begin(ttlMs);
-    this.#version += 1;
+    this.#version = Math.max(this.#version + 1, this.index);
     this.entries.set(key, { value, version: this.#version, life, owner: ephemeral ? session : undefined });
     this.#notify({ kind: 'set', key, value, version: this.#version });
     return previous;
@@ -69,7 +71,7 @@ export class MapTwin {
   remove(key: string, reason: RemovalReason): Data | undefined {
     const value = this.entries.get(key)?.value;
     if (!this.entries.delete(key)) return undefined;
-    this.#version += 1;
+    this.#version = Math.max(this.#version + 1, this.index);
     this.#notify({ kind: 'removed', key, version: this.#version, reason });
     return value;
   }

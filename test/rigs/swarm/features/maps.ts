@@ -43,18 +43,19 @@ const open = (client: Cluster) => new ReplicatedMapClient<string>(client, 'map')
 export const maps: Feature = {
   name: 'maps',
   create({ fail, note }) {
-    let writes = 0;
+    const writes = new Writes();
+    let valueCount = 0;
     let finalVersion = 0;
     return {
       machines: { map: () => new ReplicatedMap() },
       checks: [linearizable(model)],
       use(context) {
-        let watcher = new Watcher(context.client, fail);
+        let watcher = new Watcher(context.client, writes, fail);
         return {
           async round() {
-            if (watcher.hasEnded) watcher = new Watcher(context.client, fail);
+            if (watcher.hasEnded) watcher = new Watcher(context.client, writes, fail);
             const use = context.random() < 0.6 ? useLastingKey : useExpiringKey;
-            await use(context, `${context.name}/${++writes}`);
+            await use(context, `${context.name}/${++valueCount}`, writes);
             if (watcher.version > 0) note();
           },
           verify() {
@@ -75,54 +76,92 @@ export const maps: Feature = {
   },
 };
 
-async function useLastingKey({ client, random, record }: WorkloadContext, value: string): Promise<void> {
+async function useLastingKey(
+  { client, random, record }: WorkloadContext,
+  value: string,
+  writes: Writes,
+): Promise<void> {
   const map = open(client);
   const key = choose(random, LASTING_KEYS);
   const chance = random();
   if (chance < 0.2) await record({ kind: 'has', key }, () => map.has(key));
-  else if (chance < 0.4) await record({ kind: 'set', key, value }, () => map.set(key, value));
+  else if (chance < 0.4)
+    await record({ kind: 'set', key, value }, () => writes.track(value, () => map.set(key, value)));
   else if (chance < 0.55) await record({ kind: 'delete', key }, () => map.delete(key));
   else {
     const expected = await record({ kind: 'get', key }, () => map.get(key));
     await record({ kind: 'compareAndSet', key, expected, value }, () =>
-      map.compareAndSet(key, expected, value),
+      writes.track(value, () => map.compareAndSet(key, expected, value)),
     );
   }
 }
 
-async function useExpiringKey({ client, random }: WorkloadContext, value: string): Promise<void> {
+async function useExpiringKey(
+  { client, random }: WorkloadContext,
+  value: string,
+  writes: Writes,
+): Promise<void> {
   const map = open(client);
   const key = choose(random, EXPIRING_KEYS);
   const ttlMs = integerBetween(random, 1, 500);
-  if (random() < 0.6) await map.set(key, value, { ttlMs });
+  if (random() < 0.6) await writes.track(value, () => map.set(key, value, { ttlMs }));
   else if (random() < 0.7) await map.touch(key, ttlMs);
   else await map.delete(key);
 }
 
-/** Subscribes to all keys, and checks that the versions of their changes have no gaps. */
+/** The order in which the writes of all clients begin and return. Each has a value of its own. */
+class Writes {
+  /** The number of beginnings and returns so far. */
+  step = 0;
+  readonly beginnings = new Map<string, number>();
+  /** The writes that have stored their value, in the order of their return. */
+  readonly stored: { readonly value: string; readonly begun: number; readonly returned: number }[] = [];
+
+  async track<Result>(value: string, write: () => Promise<Result>): Promise<Result> {
+    const begun = ++this.step;
+    this.beginnings.set(value, begun);
+    const result = await write();
+    if (result !== false) this.stored.push({ value, begun, returned: ++this.step });
+    return result;
+  }
+}
+
+/** Subscribes to all keys. Checks that the versions rise, and that no write is missing before a later one. */
 class Watcher {
   /** The version of the last change; 0 before the first. */
   version = 0;
   readonly #changes: Subscription<ChangeOf<string>>;
 
-  constructor(client: Cluster, fail: Run['fail']) {
+  constructor(client: Cluster, writes: Writes, fail: Run['fail']) {
     this.#changes = open(client).onPrefixChanged('');
     // Faults and limits may end the subscription. The next round opens another one.
     this.#changes.ready.catch(() => undefined);
-    this.#read(fail).catch(() => undefined);
+    this.#read(writes, fail).catch(() => undefined);
   }
 
   get hasEnded(): boolean {
     return this.#changes.status.kind === 'ended';
   }
 
-  async #read(fail: Run['fail']): Promise<void> {
-    for await (const { version } of this.#changes) {
-      if (this.version !== 0 && version !== this.version + 1)
-        fail(
-          createViolation('gapless-events', `version ${version} of the map arrived after ${this.version}`),
-        );
-      this.version = version;
+  async #read(writes: Writes, fail: Run['fail']): Promise<void> {
+    const report = (finding: string): void => fail(createViolation('gapless-events', finding));
+    const received = new Set<string>();
+    let firstStep: number | undefined;
+    let checkedCount = 0;
+    for await (const change of this.#changes) {
+      if (change.version <= this.version)
+        report(`version ${change.version} of the map arrived after ${this.version}`);
+      this.version = change.version;
+      firstStep ??= writes.step;
+      if (change.kind !== 'set') continue;
+      received.add(change.value);
+      const beginning = writes.beginnings.get(change.value) ?? 0;
+      for (const { begun, returned, value } of writes.stored.slice(checkedCount)) {
+        if (returned > beginning) break;
+        checkedCount += 1;
+        if (begun > firstStep && !received.has(value))
+          report(`a subscriber of the map has received ${change.value}, but not the earlier ${value}`);
+      }
     }
   }
 }

@@ -39,7 +39,9 @@ it('a handler that always throws is logged, retried with backoff, and its item i
   }
   expect(Math.min(...delaysMs.slice(3))).toBeLessThan(1_600);
   expect(
-    lines.filter((line) => /^queue mail: attempt \d+ of item 1 failed: Error: no route/.test(line)),
+    lines.filter((line) =>
+      new RegExp(`^queue mail: attempt \\d+ of item ${id} failed: Error: no route`).test(line),
+    ),
   ).toHaveLength(10);
   const reason = expect.stringMatching(/^Error: no route .{984}$/);
   expect(await cluster.during(listFailed(queue))).toMatchObject([{ id, item: 7, attempts: 10, reason }]);
@@ -52,19 +54,18 @@ it('failed items are listed in pages, removed from the middle, and limited', asy
   const { client, cluster, queue } = await start();
   const dead = new Queue<number>(client, 'queues', 'mail.dead');
   const neighbour = new Queue<number>(client, 'queues', 'sms');
-  const ids = Array.from({ length: 120 }, (_, at) => at + 1);
   const scenario = async (): Promise<void> => {
     await queue.configure({ maxAttempts: 1 });
     await dead.configure({ maxItems: 120 });
     await neighbour.configure({ deadLetters: 'mail.dead' });
-    await Promise.all(ids.map((id) => queue.enqueue(id)));
+    const ids = await Promise.all(Array.from({ length: 120 }, async (_, at) => (await queue.enqueue(at)).id));
     await Promise.all((await queue.receive({ max: 120 })).map((delivery) => delivery.reject()));
     expect((await listFailed(queue)).map(({ id }) => id)).toEqual(ids);
     await expect(queue.enqueue(0)).rejects.toThrow('120 failed items; call retryFailed or removeFailed');
-    expect(await neighbour.removeFailed([1])).toBe(0);
-    expect(await queue.removeFailed([2, 3, 120])).toBe(3);
+    expect(await neighbour.removeFailed([ids[0]!])).toBe(0);
+    expect(await queue.removeFailed([ids[1]!, ids[2]!, ids[119]!])).toBe(3);
     await queue.enqueue(0);
-    expect((await dead.receive({ max: 200 })).map(({ id }) => id)).toEqual([1, ...ids.slice(3, -1)]);
+    expect((await dead.receive({ max: 200 })).map(({ id }) => id)).toEqual([ids[0], ...ids.slice(3, -1)]);
   };
   await cluster.during(scenario());
 });

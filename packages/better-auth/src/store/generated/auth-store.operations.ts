@@ -14,12 +14,12 @@ export const AuthStore: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   ...application.getFacts('AuthStore', {
-    id: 'a37ab428d2e9',
+    id: '2b8027ef28bc',
     fingerprint: {
       'command beginFilling': '10bc75de83b9',
       'command commit': '77b9e9c1cabc',
       'command fill': 'b9a8b84b006d',
-      'command nextSerial': '3039d8f0d5ac',
+      'command nextSerial': '0c3d8caabfdd',
       'command removeOlder': '2ad983429242',
       'command write': '3669d8daec6a',
       'field hasBegunFilling': '38c36482472c',
@@ -27,7 +27,7 @@ export const AuthStore: typeof Source = defineOperations(Source, TABLE, {
       'field lastSerial': '731e8a229f21',
       hooks: 'd08928d98354',
       migration: '34de3321c900',
-      bundle: '97795558fb9d',
+      bundle: '49e2e4105479',
     },
     declarations: {
       staysInRoot: true,
@@ -77,7 +77,7 @@ export const AuthStore: typeof Source = defineOperations(Source, TABLE, {
     migrations: [
       {
         from: 'bda7d92de30b',
-        by: 'self',
+        by: '88b292dbeee6',
       },
     ],
   }),
@@ -87,7 +87,7 @@ export const AuthStore: typeof Source = defineOperations(Source, TABLE, {
   ],
   isBuiltIn: true,
   sources: {
-    '../auth-store.machine.ts': 'a327e65e',
+    '../auth-store.machine.ts': '9d2e2c41',
     '../constraints.ts': 'acd995ee',
     '../keys.ts': '7cdd80c8',
     '../limits.ts': '2013c751',

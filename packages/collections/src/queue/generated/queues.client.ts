@@ -14,6 +14,7 @@ import type {
   Enqueued,
   EnqueueRequest,
   Failed,
+  ItemEnd,
   ItemStatus,
   Pending,
   PendingState,
@@ -360,17 +361,17 @@ export class QueuesClient extends MachineClient {
    * Notifies when this item completes, fails or is removed.
    * @see {@link Queues.onEnded}
    */
-  onEnded(name: string, id: number): Subscription<ItemStatus>;
+  onEnded(name: string, id: number): Subscription<ItemEnd>;
   /**
    * Notifies when this item completes, fails or is removed.
    * @see {@link Queues.onEnded}
    */
-  onEnded(name: string, id: number, listener: (value: ItemStatus) => void): Promise<Unsubscribe>;
+  onEnded(name: string, id: number, listener: (value: ItemEnd) => void): Promise<Unsubscribe>;
   onEnded(
     name: string,
     id: number,
-    listener?: (value: ItemStatus) => void,
-  ): Subscription<ItemStatus> | Promise<Unsubscribe> {
+    listener?: (value: ItemEnd) => void,
+  ): Subscription<ItemEnd> | Promise<Unsubscribe> {
     return this.subscribe('onEnded', [name, id], listener);
   }
 

@@ -37,7 +37,7 @@ qry listQueues(options?: ListOptions): Listing<QueueSummary>
 qry getSummary(name: string): QueueSummary
 sub onDelivered(waiter: number): QueueDeliveryNotice
 sub onChanged(name: string): ItemStatus
-sub onEnded(name: string, id: number): ItemStatus
+sub onEnded(name: string, id: number): ItemEnd
 internal cmd runDueTasks(): void
 type Activity = { total: Throughput; minutes: { enqueued: number; completed: number; failed: number;
   startMs: number }[] }
@@ -51,6 +51,8 @@ type EnqueueRequest = { body: Data; delayMs: number; deduplicationId?: string; o
 type Enqueued = { id: number; isDuplicate: boolean }
 type Failed = { reason: string; attempts: number; failedAtMs: number; id: number; body: Data;
   position: number }
+type ItemEnd = { id: number; state: PendingState | "completed" | "failed" | "removed"; progress?: Data |
+  undefined; result?: Data | undefined; reason?: string; lacksResult?: boolean }
 type ItemOptions = { priority?: number; maxAttempts?: number; keepResult?: boolean }
 type ItemStatus = { id: number; state: PendingState | "completed" | "failed" | "removed"; progress?: Data |
   undefined; result?: Data | undefined; reason?: string }

@@ -16,22 +16,22 @@ export const Value: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   ...application.getFacts('Value', {
-    id: '407d4e68aed1',
+    id: '2ba80fac520d',
     fingerprint: {
-      'command clear': '93ffb8d42990',
-      'command compareAndSet': 'b481939cb6b3',
-      'command set': '634e578ef635',
-      'command setIfVersion': 'c3d4f66c9c7b',
+      'command clear': 'a867c7b4be52',
+      'command compareAndSet': 'a9d3f3511cb5',
+      'command set': '837d8010a7f2',
+      'command setIfVersion': 'e0e64d0e8127',
       'field value': 'd25968d3a0f7',
       'field version': '731e8a229f21',
       hooks: '070aec2b903f',
-      bundle: '8fad75ffcc05',
+      bundle: '12a6da4319a7',
     },
   }),
   isBuiltIn: true,
   sources: {
     '../../support/checks.ts': '8f87f340',
-    '../value.machine.ts': '2f5fbad5',
+    '../value.machine.ts': '0a26c308',
   },
 });
 export type Value = Source;
