@@ -7,7 +7,8 @@
  *
  * 1. `ids.ts`: the IDs of machines, operations, sessions and timers.
  * 2. `schema.ts`, `check-arguments.ts`: types as data, and checks of arguments against them.
- *    `match-schema.ts` compares, and `drop-undeclared.ts` removes excess properties.
+ *    `match-schema.ts` compares, and `drop-undeclared.ts` removes excess properties, also from results, with the
+ *    help of `shapes.ts`.
  * 3. `table-text.ts`: the tables in generated files. `schema-text.ts`, `compatibility.ts`, `contract.ts`:
  *    whether a client and a node of different versions fit.
  * 4. `log-entries.ts`, `members.ts`, `group-settings.ts`: the contents of the log.
@@ -76,6 +77,7 @@ export {
   getSchemaParts,
   toObjectSchema,
 } from './schema-parts.js';
+export { dropUndeclared, type DropOptions } from './drop-undeclared.js';
 export { checkArguments, checkStoredValue, checkValue, matchesSchema } from './check-arguments.js';
 export {
   argumentsHash,

@@ -149,7 +149,9 @@ class JsonReader {
     const value = this.read(json, schema);
     const undeclared = this.#hasChosen ? this.#countUndeclared(schema, value) : 0;
     if (undeclared === 0 || undeclared === Infinity) return value;
-    return dropUndeclared(schema, this.#types, value, (part, partSchema) => this.read(part, partSchema));
+    return dropUndeclared(schema, this.#types, value, {
+      convert: (part, partSchema) => this.read(part, partSchema),
+    });
   }
 
   read(json: unknown, given: Schema | undefined): unknown {

@@ -43,6 +43,15 @@ interface UnionOptions {
 
 const optionsByTable = new WeakMap<NamedTypes, WeakMap<Schema, UnionOptions>>();
 
+/** Returns the options of a union. Any other schema is its own only option. The result is cached. */
+export function getOptionsByKind(union: Schema, types: NamedTypes): UnionOptions {
+  let byUnion = optionsByTable.get(types);
+  if (!byUnion) optionsByTable.set(types, (byUnion = new WeakMap()));
+  let options = byUnion.get(union);
+  if (!options) byUnion.set(union, (options = sortOptions(flatten(union, types, new Set()))));
+  return options;
+}
+
 /** Computes one result for each pair of a schema and a value. */
 export class Memo<Result> {
   readonly #results = new Map<Schema, Map<unknown, Result>>();
@@ -102,20 +111,12 @@ export class SchemaMatcher {
    * if it matches without its parts.
    */
   getContainers(schema: Schema, value: unknown): readonly Schema[] | undefined {
-    const { containers, others, tag } = this.#getOptions(schema);
+    const { containers, others, tag } = getOptionsByKind(schema, this.#types);
     for (const option of others) if (matchesLeaf(option, value, this.#takesNaN)) return undefined;
     const kind = getContainerKind(value);
     if (kind === 'object' && tag)
       return tag.options.get((value as Properties)[tag.name]) ?? containers.object;
     return kind ? containers[kind] : [];
-  }
-
-  #getOptions(union: Schema): UnionOptions {
-    let byUnion = optionsByTable.get(this.#types);
-    if (!byUnion) optionsByTable.set(this.#types, (byUnion = new WeakMap()));
-    let options = byUnion.get(union);
-    if (!options) byUnion.set(union, (options = sortOptions(flatten(union, this.#types, new Set()))));
-    return options;
   }
 
   #matchUnion(schema: SchemaOf<'union'>, value: unknown): Match {
