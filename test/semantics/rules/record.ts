@@ -35,6 +35,9 @@ const COMMANDS = {
   timeOrderedId: 'this.anything = today.createId(); return 1;',
 };
 
+/** The commands of `Member`, whose values have a property that their types do not declare. */
+const MEMBER_COMMANDS = ['result', 'event', 'nestedCommand', 'nestedQuery', 'indexValue'];
+
 const SOURCES = {
   ...createLibrary(
     'serials',
@@ -102,9 +105,35 @@ export class Order extends Workflow {
     return counts ? next() : draw();
   }
 }`,
+  'src/member.machine.ts': `import { cmd, event, index, qry, ref, StateMachine, sub } from 'decoraft';
+import { type Steps, workflow, Workflow } from 'decoraft/workflows';
+type Profile = { name: string };
+const count = (value: object): number => Object.keys(value).length;
+export class Member extends StateMachine {
+  static readonly entities = 'members';
+  private user = { name: 'Ada', hash: 'x' };
+  @sub onSeen = event<(profile: Profile) => Profile>();
+  @qry profile(): Profile { return this.user; }
+  @index byName(): { key: string; value: Profile } { return { key: this.user.name, value: this.user }; }
+  @cmd result(): Profile { return this.user; }
+  @cmd event(): number { this.onSeen(this.user).notify(this.user); return 1; }
+  @cmd nestedCommand(): number { return count(ref(Member, 'b').result()); }
+  @cmd nestedQuery(): number { return count(ref(Member, 'b').profile()); }
+  @cmd indexValue(): number { return count(ref(Member).byName({ limit: 1 }).items[0]!.value); }
+}
+export class Child extends Workflow {
+  static readonly entities = 'children';
+  @workflow *run(): Steps<Profile> { const user = { name: 'Ada', hash: 'x' }; return user; }
+}
+export class Parent extends Workflow {
+  @workflow *run(): Steps<number> { return count(yield* this.child(Child).run()); }
+}`,
   'program.ts': `import { entities } from 'decoraft/server';
-import { Order, Till } from './src/generated/operations.js';
-export const createMachines = () => ({ tills: entities(Till), orders: entities(Order) });`,
+import { Child, Member, Order, Parent, Till } from './src/generated/operations.js';
+export const createMachines = () => ({
+  tills: entities(Till), orders: entities(Order), members: entities(Member), children: entities(Child),
+  parents: entities(Parent),
+});`,
 };
 
 const project = new Project(SOURCES);
@@ -144,5 +173,9 @@ async function run(): Promise<Omit<RulesRecording, 'files'>> {
   log.settle();
   for (const id of ['counting', 'drawing'])
     results[id] = (log.query('orders.status', id) as { state: string }).state;
+  for (const name of MEMBER_COMMANDS) results[name] = log.call(`members.${name}`, 'a');
+  log.call('parents.start', 'a');
+  log.settle();
+  results['childResult'] = (log.query('parents.status', 'a') as { result: number }).result;
   return { entries, results };
 }

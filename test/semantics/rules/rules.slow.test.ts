@@ -9,6 +9,9 @@ import { describeState, getRulesRecording, openReplica, type RulesRecording } fr
 /** A log under version 2, with the calls whose effects differ in version 3. */
 const BEFORE_THIRD = '2-before-3';
 
+/** A log under version 2, with the calls whose results and events version 3 trims. */
+const UNTRIMMED = '2-untrimmed';
+
 const read = (rules: number | string) =>
   JSON.parse(readFileSync(getRulesRecording(rules), 'utf8')) as RulesRecording;
 
@@ -33,7 +36,7 @@ beforeEach(() => {
   return () => debug.mockRestore();
 });
 
-it.each([...Array.from({ length: RULES_VERSION }, (_, at) => at + 1), BEFORE_THIRD])(
+it.each([...Array.from({ length: RULES_VERSION }, (_, at) => at + 1), BEFORE_THIRD, UNTRIMMED])(
   'a log with version %s of the rules replays to its hashes, after the next release',
   async (rules) => {
     const project = open(rules);
@@ -68,6 +71,13 @@ it('the recordings differ where version 3 has the built-ins of today', () => {
     'rawJsonInRow: 1 → string',
     'timeOrderedId: CommandRejected → number',
   ]);
+});
+
+it('the recordings differ where version 3 removes an undeclared property', () => {
+  const counts = ['nestedCommand', 'nestedQuery', 'indexValue', 'childResult'];
+  const [before, third] = [read(UNTRIMMED).results, read(3).results];
+  expect([before['result'], third['result']]).toEqual([{ name: 'Ada', hash: 'x' }, { name: 'Ada' }]);
+  expect(counts.map((name) => [before[name], third[name]])).toEqual(counts.map(() => [2, 1]));
 });
 
 it('only `decoraft release` takes the new rules for unchanged code, and says so', async () => {

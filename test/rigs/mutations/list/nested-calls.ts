@@ -34,7 +34,7 @@ export const NESTED_CALLS: readonly Mutation[] = [
     name: 'nested calls: a caller shares objects with its receiver',
     test: CALLS,
     file: `${MACHINE}/transaction/nested-calls.ts`,
-    find: 'copyValue(this.#group.codec, run.unwrapResult(invoke(self)))',
+    find: 'copyValue(this.#group.codec, bound.trim(run.unwrapResult(invoke(self))))',
     replace: 'run.unwrapResult(invoke(self))',
   },
   {

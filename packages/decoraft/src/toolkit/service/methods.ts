@@ -12,6 +12,7 @@ import {
 } from '../base/index.js';
 import {
   checkValue,
+  dropUndeclared,
   getInputParameters,
   type InputParameter,
   parseInput,
@@ -130,12 +131,14 @@ async function* readItems(
 }
 
 /**
+ * Encodes a result or an item of a stream, without the properties that its type does not declare.
+ *
  * @throws DecoraftError `Internal` if the result cannot be encoded: this is a bug of the service, not of the
  *   caller.
  */
-function encodeResult({ where }: Pick<Procedure, 'where'>, value: unknown): Uint8Array {
+function encodeResult({ method, table, where }: Procedure, value: unknown): Uint8Array {
   try {
-    return encodeValue(value);
+    return encodeValue(dropUndeclared(method.result, table.types, value, { takesNaN: true }));
   } catch (cause) {
     const message = `${where} returned a value that cannot be encoded: ${getErrorMessage(cause)}`;
     throw markFinal('invalid-result', new DecoraftError('Internal', message, { cause }));

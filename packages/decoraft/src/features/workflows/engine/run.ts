@@ -6,8 +6,15 @@
  * a charge. Events that arrive together share one such message.
  */
 import { ANONYMOUS, getActor, type LoggedPrincipal, withAttribution } from '../../../toolkit/base/index.js';
-import { canonicalKey, type EndStatus, hasEnded, type RunError } from '../../../toolkit/protocol/index.js';
+import {
+  canonicalKey,
+  type EndStatus,
+  hasEnded,
+  operationId,
+  type RunError,
+} from '../../../toolkit/protocol/index.js';
 import { hashString } from '../../../toolkit/rows/index.js';
+import { trimCommandOutput } from '../../../toolkit/state-machine/replica/execution/trim-output.js';
 import { findCallOwner } from '../../../toolkit/state-machine/replica/timers/attribution.js';
 import { Execution, type Progress } from './execution.js';
 import { createRejection, JournalCodec } from './journal-codec.js';
@@ -315,7 +322,12 @@ export class Run {
 
   #replyToParent(journal: Journal, status: EndStatus): void {
     const { parent } = journal;
-    if (parent) this.#openMessages(journal).replyToParent(parent, this.codec.toChildOutcome(status, parent));
+    if (!parent) return;
+    // The parent receives the same result as a client. Only the query `status` has the type of that result.
+    const { machine } = this.change;
+    const { result: schema } = machine.operations.get(operationId('status'))!;
+    const declared = trimCommandOutput(machine, schema, status) as EndStatus;
+    this.#openMessages(journal).replyToParent(parent, this.codec.toChildOutcome(declared, parent));
   }
 
   #getTimes({ status }: Journal): Pick<EndStatus, 'endedMs' | 'startedMs'> {

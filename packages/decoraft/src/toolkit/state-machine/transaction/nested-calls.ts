@@ -427,8 +427,8 @@ export class NestedCalls implements EntityCaller, PartRunner, RuleRunner {
     const invoke = (self: StateMachine): unknown => bound.invoke(self, unused.pop() ?? readArguments());
     try {
       return isCommand
-        ? this.#runCommand(change!, bound.where, invoke)
-        : this.#runNestedQuery(machine, bound.where, invoke);
+        ? this.#runCommand(change!, bound, invoke)
+        : this.#runNestedQuery(machine, bound, invoke);
     } catch (thrown) {
       change?.fields.log?.noteError(thrown);
       throw thrown;
@@ -469,11 +469,15 @@ export class NestedCalls implements EntityCaller, PartRunner, RuleRunner {
     return frame !== undefined;
   }
 
-  #runCommand(change: InstanceChange, where: string, invoke: (self: StateMachine) => unknown): unknown {
+  #runCommand(
+    change: InstanceChange,
+    bound: BoundOperation,
+    invoke: (self: StateMachine) => unknown,
+  ): unknown {
     const { machine } = change;
-    const context = this.#createContext(machine, getSources(), where, change);
+    const context = this.#createContext(machine, getSources(), bound.where, change);
     const result = this.#enter({ kind: 'command', machine }, context, () =>
-      this.runMethod(() => copyValue(this.#group.codec, invoke(machine.instance))),
+      this.runMethod(() => copyValue(this.#group.codec, bound.trim(invoke(machine.instance)))),
     );
     updateEntries(change);
     return result;
@@ -481,11 +485,12 @@ export class NestedCalls implements EntityCaller, PartRunner, RuleRunner {
 
   #runNestedQuery(
     machine: RegisteredMachine,
-    where: string,
+    bound: BoundOperation,
     invoke: (self: StateMachine) => unknown,
   ): unknown {
+    const { where } = bound;
     const query: InstanceReader<unknown> = (self, run) =>
-      this.runMethod(() => copyValue(this.#group.codec, run.unwrapResult(invoke(self))));
+      this.runMethod(() => copyValue(this.#group.codec, bound.trim(run.unwrapResult(invoke(self)))));
     const context = this.#createContext(machine, getSources(), where);
     return this.#enter({ kind: 'query', machine }, context, () => this.#read(machine, where, query));
   }

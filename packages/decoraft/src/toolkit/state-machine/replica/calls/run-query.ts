@@ -291,7 +291,7 @@ export class QueryRunner {
         return nested.runMethod(() => {
           const result = bound.invoke(self, readArguments());
           if (typeof result !== 'object') return codec.encode(result);
-          return readUserValue(() => codec.encode(run.unwrapResult(result)));
+          return readUserValue(() => codec.encode(bound.trim(run.unwrapResult(result))));
         });
       } catch (thrown) {
         // The data of the error counts as read, and its getters must run within the limits.

@@ -26,6 +26,7 @@ import { ABORTED } from '../../fields/undo-log.js';
 import type { Instances } from './instances.js';
 import type { CallTable, RegisteredMachine } from '../machines/registration.js';
 import type { CommandMethod, CommandObserver } from '../execution/command-method.js';
+import { trimCommandOutput, trimOutput } from '../execution/trim-output.js';
 import type { UserCall, UserCalls } from '../execution/user-calls.js';
 import { reportBug, restoreNames } from '../../fields/bugs.js';
 import { findRealm, runInContext } from '../../realm/realm.js';
@@ -238,12 +239,18 @@ export class BoundOperation implements CommandMethod, CallTarget {
   run(self: RegisteredMachine, args: Uint8Array, decoded = this.read(args)): Uint8Array {
     const result = callMethod(self.instance, this.#method, this.#removeKey(decoded));
     if (typeof result !== 'object') return this.#codec.encode(result);
-    return readUserValue(() => this.#codec.encode(result));
+    return readUserValue(() => this.#codec.encode(this.trim(result)));
   }
 
   /** Like {@link run}, but returns the result itself, which may be a part of the state. */
   invoke(self: StateMachine, args: readonly unknown[]): unknown {
     return callMethod(self, this.#method, this.#removeKey(args));
+  }
+
+  /** Returns a result of {@link invoke} without its undeclared properties. Runs the getters of the result. */
+  trim(result: unknown): unknown {
+    const trim = this.own.kind === 'cmd' ? trimCommandOutput : trimOutput;
+    return trim(this.machine, this.own.result, result);
   }
 
   #removeKey(args: readonly unknown[]): readonly unknown[] {
