@@ -37,6 +37,7 @@ import { SNAPSHOTS } from './list/snapshots.js';
 import { SPLITS } from './list/splits.js';
 import { STORAGE } from './list/storage.js';
 import { TABLES } from './list/tables.js';
+import { TRIMMING } from './list/trimming.js';
 import { USERS } from './list/users.js';
 import { WORKFLOWS } from './list/workflows.js';
 import type { Mutation } from './mutation.js';
@@ -83,5 +84,6 @@ export const MUTATIONS: readonly Mutation[] = [
   ...CONTAINMENT,
   ...CONNECTIONS,
   ...SERVICES,
+  ...TRIMMING,
   ...SIMULATOR,
 ];

@@ -168,6 +168,8 @@ export interface RpcOptions extends RoleOptions, InputOptions {}
  * arrives unchanged, unless it would tell the caller to repeat the call, as `Overloaded` does: the method has run,
  * so the caller receives `Indeterminate`. All other errors are logged, and the caller receives `Internal`.
  *
+ * Results and the items of streams lose the properties that their type does not declare.
+ *
  * @example
  * ```ts
  * @rpc greet(name: string): string { return `hello ${name}`; }
