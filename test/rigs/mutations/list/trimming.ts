@@ -33,7 +33,7 @@ export const TRIMMING: readonly Mutation[] = [
     name: 'trimming: a release with older rules trims too',
     test: 'test/semantics/rules/rules.slow.test.ts',
     title: '2-untrimmed',
-    file: `${TOOLKIT}/state-machine/replica/execution/trim-output.ts`,
+    file: `${TOOLKIT}/state-machine/replica/machines/trim-output.ts`,
     find: 'getRules(instance) >= 3',
     replace: 'getRules(instance) >= 2',
   },

@@ -2,7 +2,7 @@ import { DecoraftError } from '../../../base/index.js';
 import type { Operation } from '../../../protocol/index.js';
 import { bindEvent } from '../../api/event.js';
 import { getContext } from '../../realm/context.js';
-import { trimCommandOutput, trimEventParameters } from '../execution/trim-output.js';
+import { trimCommandOutput, trimEventParameters } from '../machines/trim-output.js';
 import type { RegisteredMachine } from '../machines/registration.js';
 
 export interface NotifyingCommand {

@@ -26,7 +26,7 @@ import { ABORTED } from '../../fields/undo-log.js';
 import type { Instances } from './instances.js';
 import type { CallTable, RegisteredMachine } from '../machines/registration.js';
 import type { CommandMethod, CommandObserver } from '../execution/command-method.js';
-import { trimCommandOutput, trimOutput } from '../execution/trim-output.js';
+import { trimCommandOutput, trimOutput } from '../machines/trim-output.js';
 import type { UserCall, UserCalls } from '../execution/user-calls.js';
 import { reportBug, restoreNames } from '../../fields/bugs.js';
 import { findRealm, runInContext } from '../../realm/realm.js';

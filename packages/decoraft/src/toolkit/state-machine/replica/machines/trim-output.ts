@@ -7,7 +7,7 @@
  */
 import { type DropOptions, dropUndeclared, type Operation, type Schema } from '../../../protocol/index.js';
 import { getRules } from '../../realm/realm.js';
-import type { RegisteredMachine } from '../machines/registration.js';
+import type { RegisteredMachine } from './registration.js';
 
 const PLAIN: DropOptions = { takesNaN: true };
 const WITH_PROXIES: DropOptions = { takesNaN: true, copiesAll: true };
