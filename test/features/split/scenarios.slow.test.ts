@@ -199,7 +199,7 @@ describe('a split', () => {
     const first = room.post('first');
     await cluster.pass(50);
     // The query finds the child, so the next command would go there directly.
-    expect(await cluster.during(room.list())).toEqual(['before']);
+    expect(await cluster.during(room.with({ overtakeCommands: true }).list())).toEqual(['before']);
     const second = room.post('second');
     await cluster.pass(500);
     link.lostText = undefined;

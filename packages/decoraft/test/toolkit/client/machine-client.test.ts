@@ -27,7 +27,6 @@ function getLevel(declared: Consistency | undefined, wanted: Consistency | undef
 }
 
 it.each<[Consistency | 'nothing', Consistency | 'nothing', Consistency]>([
-  ['nothing', 'nothing', 'session'],
   ['nothing', 'local', 'local'],
   ['nothing', 'linearizable', 'linearizable'],
   ['local', 'nothing', 'local'],
@@ -42,6 +41,10 @@ it.each<[Consistency | 'nothing', Consistency | 'nothing', Consistency]>([
 ])('a method that declares %s, called with %s, runs at %s', (declared, wanted, level) => {
   const given = (word: Consistency | 'nothing') => (word === 'nothing' ? undefined : word);
   expect(getLevel(given(declared), given(wanted))).toBe(level);
+});
+
+it('a method that declares nothing, called with nothing, leaves the level to the connection', () => {
+  expect(getLevel(undefined, undefined)).toBeUndefined();
 });
 
 it.each<Consistency | undefined>([undefined, 'local', 'linearizable'])(

@@ -127,12 +127,12 @@ export const DEFAULT_TIMEOUT_MS = 10_000;
 
 const OPTION_NAMES: ReadonlySet<string> = new Set<keyof CallOptions>([
   'consistency',
-  'overtakeCommands',
   'readToken',
   'timeoutMs',
   'signal',
   'metadata',
   'actAs',
+  'overtakeCommands',
 ]);
 
 /**
