@@ -268,4 +268,11 @@ export const CLIENTS: readonly Mutation[] = [
     find: 'timeoutMs < SWITCH_BACKOFF.baseMs',
     replace: 'timeoutMs < Infinity',
   },
+  {
+    name: 'clients: with replaces the signal of a fence',
+    test: 'test/toolkit/client/call-context.test.ts',
+    file: 'packages/decoraft/src/toolkit/client/connection/options.ts',
+    find: 'second === first ? first : combineSignals(first, second)',
+    replace: 'second',
+  },
 ];

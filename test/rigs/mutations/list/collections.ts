@@ -83,4 +83,18 @@ export const COLLECTIONS: readonly Mutation[] = [
     find: 'result = runInContext(context, () => runUserCode(() => self.migrate!(old)));',
     replace: 'result = {};',
   },
+  {
+    name: 'queues: an item gets the ID of one that a restore has lost',
+    test: 'test/features/dump/kept-ids.slow.test.ts',
+    file: `${SOURCES}/queue/queue-transitions.ts`,
+    find: 'Math.max(this.lastItem + 1, this.context.index)',
+    replace: 'this.lastItem + 1',
+  },
+  {
+    name: 'maps: an entry gets a version that a restore has lost',
+    test: 'test/features/dump/kept-ids.slow.test.ts',
+    file: MAP,
+    find: 'Math.max(this.version + 1, this.context.index)',
+    replace: 'this.version + 1',
+  },
 ];

@@ -231,4 +231,12 @@ export const LOGINS: readonly Mutation[] = [
     find: 'receipt === this.receipt',
     replace: 'true',
   },
+  {
+    name: 'login: a node does not follow the logouts by itself',
+    test: 'test/login/login.slow.test.ts',
+    title: 'follows the logouts',
+    file: 'packages/decoraft/src/toolkit/rpc/security/authenticator.ts',
+    find: 'if (isRevoked(principal, token)) return true;',
+    replace: 'if (isRevoked(principal, token)) return false;',
+  },
 ];

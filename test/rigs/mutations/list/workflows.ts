@@ -119,4 +119,12 @@ export const WORKFLOWS: readonly Mutation[] = [
     test: 'test/features/workflows/helpers.slow.test.ts',
     title: 'pauses a run that iterates',
   },
+  {
+    name: 'workflows: a slow step repeats for ever',
+    test: 'test/features/workflows/steps.test.ts',
+    title: 'needs more than the time limit',
+    file: 'packages/decoraft/src/features/workflows/services/service-attempt.ts',
+    find: 'maxAttempts !== Infinity',
+    replace: 'maxAttempts > 0',
+  },
 ];
