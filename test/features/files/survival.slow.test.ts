@@ -305,7 +305,8 @@ describe('a backup', { timeout: 60_000 }, () => {
     await startCluster('a', 'b', 'c');
     await send();
     // The node b only learns of the files from the requests of a, and c remembers its own.
-    await destroy('b');
+    await stop('b');
+    rmSync(join(root, 'b', 'marks'), { recursive: true, force: true });
     shared = { services: {} };
     await start('b');
     await restart('c');
