@@ -20,7 +20,7 @@ interface State {
   readonly version: number;
 }
 
-/** @param index That of the command's entry. */
+/** @param index The index of the command's entry. */
 function next(
   state: State,
   input: Input,

@@ -120,7 +120,7 @@ export const WORKFLOWS: readonly Mutation[] = [
     title: 'pauses a run that iterates',
   },
   {
-    name: 'workflows: a slow step repeats for ever',
+    name: 'workflows: a slow step repeats forever',
     test: 'test/features/workflows/steps.test.ts',
     title: 'needs more than the time limit',
     file: 'packages/decoraft/src/features/workflows/services/service-attempt.ts',

@@ -15,7 +15,7 @@ const MAX_EXTRA_MS = 3_600_000;
 /**
  * Returns the time limit of the next attempt of a step that began at the log time `startedMs`.
  *
- * With a fixed limit, a method that needs more time would be repeated for ever. So each attempt also receives the time
+ * With a fixed limit, a method that needs more time would be repeated forever. So each attempt also receives the time
  * that the step has spent so far, which doubles the limit after each timeout. With `maxAttempts`, the step ends anyway.
  */
 export function getTimeLimitMs({ maxAttempts, readyMs, timeoutMs }: ServiceCall, startedMs: number): number {
