@@ -59,7 +59,7 @@ it.for<Kind>(['unary', 'sent items', 'exchanged items'])(
 it('a stream fails at the first item whose property the server lacks, and is closed', async () => {
   const { cluster, connection, newer, older, peers } = await start();
   let isClosed = false;
-  async function* read(): AsyncGenerator<unknown> {
+  async function* read(): AsyncGenerator {
     try {
       yield [edit];
       await nextTurn();
@@ -97,7 +97,10 @@ it('a stream that was read before its refusal is not offered again, but the next
 
 it('the arguments keep their values while an interceptor of the client delays the call', async () => {
   const interceptors: ConnectOptions['interceptors'] = [
-    (next) => (request) => nextTurn().then(() => next(request)),
+    (next) => async (request) => {
+      await nextTurn();
+      return next(request);
+    },
   ];
   const { cluster, connection, older, peers } = await start(undefined, { interceptors });
   const reused = { ...edit };

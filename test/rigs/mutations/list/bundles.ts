@@ -70,7 +70,7 @@ export const BUNDLES: readonly Mutation[] = [
   {
     name: 'bundles: a new query does not start the switch',
     file: 'packages/decoraft/src/toolkit/host/duties/machine-versions.ts',
-    find: 'if (!isAdded || machines.activations.isHeld)',
+    find: 'if (!needsSwitch || machines.activations.isHeld)',
     replace: 'if (true)',
     test,
     title: 'a new query works as soon as',

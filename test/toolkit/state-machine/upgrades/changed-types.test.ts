@@ -140,7 +140,7 @@ beforeAll(async () => {
   const all = builds.flatMap(({ newer, older }) => [older, newer]);
   await cluster.startNode('a', {
     peers: { a: cluster.address('a') },
-    machines: Object.fromEntries(all.map(({ machine, name }) => [name, machine])),
+    machines: Object.fromEntries(all.map(({ Machine, name }) => [name, new Machine()])),
     services: Object.fromEntries(all.map(({ name, service }) => [name, service])),
   });
   connection = await cluster.connect({}, [cluster.address('a')]);

@@ -6,14 +6,12 @@ import { createReplica } from './chat-builds.js';
 import { createBuild, type Types } from './typed-builds.js';
 
 function preview(before: Types, after: Types): readonly string[] {
-  const [Older, Newer] = [before, after].map((types, at) => {
-    const type = createBuild('notes', types).machine.constructor as Parameters<typeof defineRelease>[0];
-    return Object.defineProperty(type, 'name', { value: `Release${at + 1}` });
-  });
-  defineRelease(Older!);
-  defineRelease(Newer!, Older);
-  const first = new GroupLog('main', undefined, createReplica({ notes: new Older!() }));
-  const replica = createReplica({ notes: new Newer!() });
+  const Older = createBuild('notes', before).Machine;
+  const Newer = createBuild('notes', after).Machine;
+  defineRelease(Older);
+  defineRelease(Newer, Older);
+  const first = new GroupLog('main', undefined, createReplica({ notes: new Older() }));
+  const replica = createReplica({ notes: new Newer() });
   replica.restore(first.replica.snapshot());
   const log = new GroupLog('main', undefined, replica);
   return planRollback(log.replica, {}).flatMap(({ step }) => step.notes);
@@ -30,5 +28,5 @@ it('the preview of a rollback names the calls that the old release refuses', () 
   expect(preview({ ...OLD, result: 'string | null' }, { ...OLD, result: 'string' })).toContain(
     `${refusal} queries: read [result]`,
   );
-  expect(preview(OLD, OLD)).toEqual([]);
+  expect(preview({ ...OLD, result: 'string' }, { ...OLD, result: 'string | null' })).toEqual([]);
 });

@@ -3,7 +3,7 @@ import { cmd, event, qry, rpc, RpcService, StateMachine, sub } from 'decoraft';
 import type { Cluster, LiveQuery, ServiceTarget, Unsubscribe } from 'decoraft/client';
 import { MachineClient, ServiceClient } from 'decoraft/generated/client';
 import { defineOperations, defineService } from 'decoraft/generated/server';
-import { copyData } from 'decoraft/internal/base';
+import { copyData, stableHash } from 'decoraft/internal/base';
 
 export interface Types {
   /** Written like the elements of a tuple: `string`, `number?` or `...number[]`. */
@@ -23,7 +23,7 @@ type Args = readonly unknown[];
 export interface Build {
   /** The name of the machine and of the service. */
   readonly name: string;
-  readonly machine: StateMachine;
+  readonly Machine: new () => StateMachine;
   readonly service: RpcService;
   readonly serviceTable: string;
   /** The result of each method, and the value of the event. */
@@ -46,7 +46,7 @@ export interface Build {
   takeRuns(): { readonly hasStarted: boolean; readonly received: readonly Args[] };
 }
 
-export async function* toStream(...items: readonly unknown[]): AsyncGenerator<unknown> {
+export async function* toStream(...items: readonly unknown[]): AsyncGenerator {
   yield* items;
 }
 
@@ -99,11 +99,14 @@ rpc exchange(${items}): AsyncIterable<${resultType}>
     }
   }
 
+  // `defineRelease` takes the name of a class as the ID of its code.
+  Object.defineProperty(Machine, 'name', { value: `Machine${stableHash(machineTable)}` });
+
   class Service extends RpcService {
     @rpc unary(...args: Args): unknown {
       return record(args);
     }
-    @rpc async *download(...args: Args): AsyncGenerator<unknown> {
+    @rpc async *download(...args: Args): AsyncGenerator {
       yield record(args);
     }
     @rpc async upload(texts: AsyncIterable<string>, ...args: Args): Promise<unknown> {
@@ -116,7 +119,7 @@ rpc exchange(${items}): AsyncIterable<${resultType}>
       for await (const args of lists) record(args);
       return result;
     }
-    @rpc async *exchange(lists: AsyncIterable<Args>): AsyncGenerator<unknown> {
+    @rpc async *exchange(lists: AsyncIterable<Args>): AsyncGenerator {
       yield await this.gather(lists);
     }
   }
@@ -162,7 +165,7 @@ rpc exchange(${items}): AsyncIterable<${resultType}>
     new OwnServiceClient(target, service).run(kind, args, source);
   return {
     name,
-    machine: new (defineOperations(Machine, machineTable))(),
+    Machine: defineOperations(Machine, machineTable),
     service: new (defineService(Service, serviceTable))(),
     serviceTable,
     result,

@@ -8,13 +8,20 @@ import {
 import {
   type Call,
   type Finding,
+  getContractHash,
   isBlocked,
   type MachineDefinition,
   type MachineId,
   machineId,
+  readContractHash,
   SEMANTICS_MACHINE,
 } from '../../protocol/index.js';
-import { getApplication, groupByApplication, isWithdrawn } from '../../state-machine/index.js';
+import {
+  getApplication,
+  groupByApplication,
+  isWithdrawn,
+  type RegisteredMachine,
+} from '../../state-machine/index.js';
 import { getMemberIds } from '../common/members.js';
 import { chooseFirstVersions, isNewGroup } from '../members/first-versions.js';
 import {
@@ -228,7 +235,7 @@ export class MachineUpgradeCoordinator implements Duty {
   }
 
   /**
-   * Lets a leader try to switch before it answers queries, so that a new query works directly after a deployment.
+   * Lets a leader try to switch before it answers queries, so that a new query or argument works directly after a deployment.
    * Returns `undefined` if they need not wait. Never rejects.
    *
    * @throws DecoraftError `NoLeader` for a new query during an election.
@@ -239,12 +246,14 @@ export class MachineUpgradeCoordinator implements Duty {
       : !node.state.leader;
     if (!maySwitch) return undefined;
     const { machines } = node.replica;
-    for (const { machine, operation } of queries) {
+    for (const { args, machine, operation } of queries) {
       const found = machines.find(machines.translateId(machine));
       if (!found || found.active === found.newest) continue;
       if (this.whenSwitched) return this.whenSwitched;
       const isAdded = found.newest.operations.has(operation) && !found.active.operations.has(operation);
-      if (!isAdded || machines.activations.isHeld) continue;
+      // A follower refuses a query with new types, so that its client can adapt it even during an election.
+      const needsSwitch = isAdded || (node.isLeader && hasNewestContract(found, operation, args));
+      if (!needsSwitch || machines.activations.isHeld) continue;
       if (node.isLeader) return this.trySwitch(node);
       throw createRefusal(
         'NoLeader',
@@ -473,4 +482,18 @@ function getActivatedVersions({ replica }: RaftNode): (machine: MachineId) => Ac
     const target = replica.machines.findTarget(machine)!.activated;
     return { version: activated.version, table: hashOperationTable(target.table) };
   };
+}
+
+/** Whether a call has the types of the newest release, and those differ from the active ones. */
+function hasNewestContract(
+  { active, newest }: { readonly active: RegisteredMachine; readonly newest: RegisteredMachine },
+  id: number,
+  args: Uint8Array,
+): boolean {
+  const hash = readContractHash(args);
+  const matches = ({ operations, types }: RegisteredMachine): boolean => {
+    const operation = operations.get(id);
+    return operation !== undefined && getContractHash(operation, types) === hash;
+  };
+  return matches(newest) && !matches(active);
 }
