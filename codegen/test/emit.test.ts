@@ -204,6 +204,7 @@ const member: fc.Arbitrary<MemberModel> = fc.record({
   isStream: fc.constant(false),
   resultPosition: fc.constant(position),
   errors: fc.constant([]),
+  unreadableErrors: fc.constant([]),
   inputs: fc.constant([]),
 });
 

@@ -221,7 +221,7 @@ export const SERVICES: readonly Mutation[] = [
   {
     name: 'deployments: an old node receives a call without its new property',
     test: 'test/toolkit/state-machine/upgrades/changed-types.test.ts',
-    title: 'added to an argument',
+    title: 'refuses what it would not understand',
     file: 'packages/decoraft/src/toolkit/protocol/contract.ts',
     find: 'findDroppedProperty(args, declared) === undefined ? declared : undefined',
     replace: 'declared',

@@ -1,6 +1,6 @@
 /** A machine, a service and their clients with the given types, which record the arguments that arrive. */
 import { cmd, event, qry, rpc, RpcService, StateMachine, sub } from 'decoraft';
-import type { Cluster, LiveQuery, ServiceTarget, Unsubscribe } from 'decoraft/client';
+import type { Cluster, ClusterNode, LiveQuery, Unsubscribe } from 'decoraft/client';
 import { MachineClient, ServiceClient } from 'decoraft/generated/client';
 import { defineOperations, defineService } from 'decoraft/generated/server';
 import { copyData, stableHash } from 'decoraft/internal/base';
@@ -35,7 +35,7 @@ export interface Build {
    */
   call(connection: Cluster, node: Build, kind: Kind, args: Args, original?: Args): Promise<unknown>;
   callService(
-    target: ServiceTarget,
+    target: Cluster | ClusterNode,
     name: string,
     kind: Kind,
     args: Args,
