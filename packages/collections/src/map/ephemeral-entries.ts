@@ -187,7 +187,8 @@ export class EphemeralEntries {
     this.#stopFollowing();
     const stop = new AbortController();
     this.#following = { session, stop };
-    const ownCalls = calls.with({ signal: stop.signal });
+    // The query only has to reach the start of the subscription. The events after that name the exact reason.
+    const ownCalls = calls.with({ signal: stop.signal, consistency: 'session' });
     const catchUp = () => this.#reportMissedEnds(ownCalls, session).catch(() => undefined);
     try {
       const subscription = await ownCalls.onEphemeralEnded(session, (end) => this.#handleEnd(end));
