@@ -185,7 +185,7 @@ class Selection extends SchemaMatcher {
     return copy ?? elements;
   }
 
-  /** Selects the properties of an object whose type has one option for it. Most of the time of a result is spent here. */
+  /** Selects the properties of an object whose type has one option for it. Runs for each row of a list, so it must be fast. */
   #selectNamed(
     { names, other, positions, shapes }: PropertyShapes,
     object: Readonly<Properties>,
@@ -202,12 +202,12 @@ class Selection extends SchemaMatcher {
         copy ??= copyBefore(name, object);
         continue;
       }
-      this.#itemsLeft--;
-      const value = object[name];
       if (shape.keepsAll) {
-        if (copy) addProperty(copy, name, value);
+        if (copy) addProperty(copy, name, object[name]);
         continue;
       }
+      this.#itemsLeft--;
+      const value = object[name];
       const selected = this.select(shape, value);
       if (!Object.is(selected, value)) copy ??= copyBefore(name, object);
       if (copy) addProperty(copy, name, selected);
