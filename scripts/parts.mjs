@@ -81,5 +81,6 @@ export const BENCHMARKS = {
   steps: ['a run with many steps', 'npx tsx bench/state/steps.ts'],
   tables: ['a large table, against a small one', 'npx tsx bench/state/tables.ts'],
   teams: ['the React starter on 3, 6 and 12 nodes', 'npx tsx bench/teams/main.ts'],
+  trimming: ['a result of 50 rows, against one that is not trimmed', 'npx tsx bench/trimming/main.ts'],
   upkeep: ['a split, a replay and a repair', 'npx tsx bench/application/upkeep.ts'],
 };
