@@ -26,8 +26,6 @@ const ORDERS = TYPES.flatMap((first) => {
   ];
 });
 
-type Clients = Record<string, Record<string, (range?: object) => Promise<unknown>>>;
-
 const KINDS = [
   { name: 'query, from a table', client: 'users', method: 'fromTable' },
   { name: 'query, from a field', client: 'users', method: 'fromField' },
@@ -107,16 +105,17 @@ const getMedian = (values: readonly number[]): number =>
 
 /** Returns the median difference between the rounds of two calls. */
 function formatCost(micros: readonly number[], baseMicros: readonly number[]): string {
-  const ratio = getMedian(micros.map((each, round) => each / baseMicros[round]!));
+  const ratio = getMedian(micros.map((each, round) => each / baseMicros.at(round)!));
   return `${(100 * (ratio - 1)).toFixed(1)} %`;
 }
 
-async function compare(clients: Clients, { client, method, range }: (typeof KINDS)[number]): Promise<object> {
+async function compare(clients: object, { client, method, range }: (typeof KINDS)[number]): Promise<object> {
   const micros = { Whole: [] as number[], Exact: [] as number[], Trimmed: [] as number[] };
   const args = range ? [range] : [];
+  const owner: object = Reflect.get(clients, client);
   for (let round = -WARM_UP_ROUNDS; round < ROUNDS; round++) {
     for (const type of ORDERS.at(round % ORDERS.length)!) {
-      const measured = await measure(() => clients[client]![method + type]!(...args));
+      const measured = await measure(() => Reflect.get(owner, method + type).apply(owner, args));
       if (round >= 0) micros[type].push(measured);
     }
   }
@@ -129,8 +128,9 @@ async function compare(clients: Clients, { client, method, range }: (typeof KIND
 
 process.env['NODE_ENV'] = 'production';
 try {
-  const program = await buildProgram<Promise<Clients>>(project, 'bench');
-  const { machines, services } = program as typeof program & Pick<NodeOptions, 'machines' | 'services'>;
+  const program = await buildProgram<Promise<object>>(project, 'bench');
+  const { machines, services } = program as typeof program &
+    Required<Pick<NodeOptions, 'machines' | 'services'>>;
   const common = { secret: createSecret(), logger: noopLogger };
   const peers = await freePeers(['a']);
   await using node = await startNode({

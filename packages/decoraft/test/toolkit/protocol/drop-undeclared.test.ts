@@ -60,8 +60,8 @@ describe.each([false, true])('with copiesAll: %s', (copiesAll) => {
   });
 
   it('leaves an instance for the encoder to refuse', () => {
-    const instance = Object.assign(new (class User {})(), STORED);
-    expect(() => encodeValue(trim('Row[]', [instance]))).toThrow('an instance of User');
+    const instance = Object.assign(new AbortController(), STORED);
+    expect(() => encodeValue(trim('Row[]', [instance]))).toThrow('an instance of AbortController');
   });
 
   it.each(['Tree', 'Either'])('ends for a cycle and a long chain of the type %s', (type) => {

@@ -325,8 +325,8 @@ export class Run {
     if (!parent) return;
     // The parent receives the same result as a client. Only the query `status` has the type of that result.
     const { machine } = this.change;
-    const { result: schema } = machine.operations.get(operationId('status'))!;
-    const declared = trimCommandOutput(machine, schema, status) as EndStatus;
+    const schema = machine.operations.get(operationId('status'))?.result;
+    const declared = schema ? (trimCommandOutput(machine, schema, status) as EndStatus) : status;
     this.#openMessages(journal).replyToParent(parent, this.codec.toChildOutcome(declared, parent));
   }
 
