@@ -194,6 +194,8 @@ it('no ID, token or position means something else after a restore, or the import
   const [from, directory] = [workspace.path('backup'), workspace.path('restored')];
   await takeBackup({ from: [address], to: from, secret });
   expect(await decoraft('dump --to moved --reveal-secrets')).not.toMatch(/^\d+: /);
+  // A restore ends the sessions, and so adds changes of its own. The lost time must have more.
+  await take(RISING, old.client, 'also lost');
   const lost = await takeAll(old.client, 'lost');
   await old.client.close();
   await old.node.close();
@@ -211,7 +213,8 @@ it('no ID, token or position means something else after a restore, or the import
   });
   const restored = await startCluster(createCode, directory);
   const afterRestore = await expectNoConfusion(restored.client, 'restored', lost);
-  expect(afterRestore.goingBack).toEqual(lost.goingBack);
+  const risen = [...afterRestore.goingBack].filter(([kind, value]) => value > lost.goingBack.get(kind)!);
+  expect(risen).toEqual([]);
   expect(await readNextPage(restored.client)).toMatchObject({ items: [{ key: 1 }] });
 
   const created = await startCluster(createCode);
