@@ -1,12 +1,12 @@
-import { cmd, index, qry, StateMachine } from 'decoraft';
+import { cmd, index, type IndexEntry, qry, StateMachine } from 'decoraft';
 import { type Steps, Workflow, workflow } from 'decoraft/workflows';
 import type { Desk } from './desk.service.js';
 
 export class Order extends StateMachine {
   private total = 0;
 
-  @index({ countPrefix: 1 }) byKey() {
-    return { key: this.key, value: this.total };
+  @index({ countPrefix: 1 }) byKey(): IndexEntry<[string], number> {
+    return { key: [this.key], value: this.total };
   }
 
   @cmd save(total: number): void {
