@@ -55,17 +55,14 @@ it('a query waits neither for other entities, machines and users, nor if it is l
     .save(5)
     .catch(() => undefined);
   const order = orders.get('1').with({ timeoutMs: 200 });
+  const values = order.live.read()[Symbol.asyncIterator]();
   const reads = [
     orders.get('2').with({ timeoutMs: 200 }).read(),
     till.with({ timeoutMs: 200 }).read('k'),
     order.with(ADA).read(),
     order.with({ consistency: 'local' }).read(),
     order.with({ overtakeCommands: true }).read(),
-    order.live
-      .read()
-      [Symbol.asyncIterator]()
-      .next()
-      .then(({ value }) => value),
+    values.next().then(({ value }) => value),
   ];
   expect(await cluster.during(Promise.all(reads))).toEqual([0, 0, 0, 0, 0, 0]);
 });

@@ -148,7 +148,11 @@ describe.each(['before', 'after'])('%s a split, on a node that lags', (when) => 
       for (const raft of cluster.listReplicas('c'))
         if (raft.isLeader) await cluster.leadBy('a', [raft.group]);
       const key = keys.pop()!;
-      totals.push(await cluster.during(write(first, key, 500).then(() => read(next, key))));
+      const work = async (): Promise<unknown> => {
+        await write(first, key, 500);
+        return read(next, key);
+      };
+      totals.push(await cluster.during(work()));
     }
     return totals;
   }
