@@ -56,6 +56,13 @@ export const COLLECTIONS: readonly Mutation[] = [
     replace: 'if (!isSameData(this.find(key)?.value ?? expected, expected)) return false;',
   },
   {
+    name: 'maps: a removal sends no event',
+    focus: 'maps',
+    file: MAP,
+    find: "this.notify({ kind: 'removed', key, version: this.version, reason });",
+    replace: "if (key === '') this.notify({ kind: 'removed', key, version: this.version, reason });",
+  },
+  {
     name: 'maps: the expiry of an entry starts no timer for the next one',
     focus: 'maps',
     file: MAP,
