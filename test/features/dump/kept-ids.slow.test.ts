@@ -187,7 +187,7 @@ async function expectNoConfusion(cluster: Cluster, round: string, lost: Kept): P
   return taken;
 }
 
-it('no ID, token or position means something else after a restore, or the import of a dump', async () => {
+it('no number but those that go back means something else after a restore, or the import of a dump', async () => {
   const old = await startCluster(createCode);
   const { address } = old.node;
   await takeAll(old.client, 'saved');

@@ -28,7 +28,7 @@ it.each(['main', 'shop'])(
     await cluster.leadBy('a', ['main', 'shop']);
     // A new leader appends entries of its own, which would make the other group lag on the slow link too.
     await cluster.pass(10_000, 50);
-    // The calls of c do not wait behind the entries on the slow link.
+    // The check runs on c, whose own calls do not share the slow link with the entries.
     const check = () => cluster.during(cluster.assembled('c').monitor.checkCluster());
     expect(await check()).toEqual({ problems: [], failureTolerance: 1 });
 

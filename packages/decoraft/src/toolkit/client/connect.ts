@@ -62,7 +62,10 @@ export interface ConnectOptions extends ClientCredentials {
   readonly reservedSession?: boolean;
   /** Limits for the pending commands of this client. Beyond them, commands reject with `Overloaded`. */
   readonly window?: Partial<PendingLimits>;
-  /** A read token from another client's `cluster.readToken()`: queries see at least what that client has seen. */
+  /**
+   * A read token from another client's `cluster.readToken()`: live queries and `session` queries see at least what
+   * that client has seen.
+   */
   readonly readToken?: string;
   /** Wrap every call made through the connection; the first is the outermost. */
   readonly interceptors?: readonly Interceptor[];

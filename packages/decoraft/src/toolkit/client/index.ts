@@ -12,6 +12,7 @@
  *
  * - `connection/`: shared by all calls. `nodes.ts` finds the leader and reconnects, `retry.ts` repeats an
  *   attempt, `group-call.ts` sends it, and `last-seen-index.ts` keeps reads from going back in time.
+ *   `call-order.ts` keeps a query after the earlier commands of its caller.
  *   `login.ts` opens all channels for one user, with the tokens of `token-source.ts`.
  * - `commands/`: ordered commands that are safe to retry. `command-executor.ts`, then `command-pipeline.ts`
  *   and `session.ts`. `session-doubt.ts` computes how long a heartbeat proves that the session is alive.
