@@ -49,8 +49,9 @@ export class SessionDoubt {
     this.#nextConfirmation = undefined;
   }
 
-  /** Must be the last call. */
+  /** Must be the last call. A doubt that was due earlier is the reason of the signal, as if its timer had been on time. */
   end(reason: DecoraftError): void {
+    this.checkTime();
     this.#nextConfirmation?.reject(reason);
     this.#abort(reason);
   }
