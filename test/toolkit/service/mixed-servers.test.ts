@@ -2,6 +2,7 @@
 import type { ConnectOptions } from 'decoraft/client';
 import type { ServerInterceptor } from 'decoraft/internal/rpc/server';
 import { expect, it, onTestFinished } from 'vitest';
+import { FaultyLinks } from '../../support/faulty-links.js';
 import { VirtualCluster } from '../../support/virtual-cluster.js';
 import { createBuild, type Kind, toStream } from '../state-machine/upgrades/typed-builds.js';
 
@@ -108,4 +109,15 @@ it('the arguments keep their values while an interceptor of the client delays th
   reused.text = 'b';
   await cluster.during(call);
   expect(older.takeRuns().received).toEqual([[edit]]);
+});
+
+it('the undeclared properties of a sent item do not leave the client', async () => {
+  const { cluster, newer, peers } = await start();
+  const links = new FaultyLinks(cluster.network, cluster.clock);
+  let sent = '';
+  links.onSend = (message) => (sent += Buffer.from(message).toString('latin1'));
+  const connection = await cluster.connect({ transport: links }, [peers.b]);
+  const items = toStream([{ text: 'public', passwordHash: 'hash' }]);
+  await cluster.during(newer.callService(connection.node(peers.b), 'documents', 'sent items', [], items));
+  expect([sent.includes('public'), sent.includes('passwordHash')]).toEqual([true, false]);
 });

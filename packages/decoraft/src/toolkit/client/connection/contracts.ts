@@ -9,6 +9,7 @@ import {
   createCallAdapter,
   describeDifference,
   describeOperation,
+  dropUndeclared,
   findCallDifferences,
   getContractHash,
   type Operation,
@@ -177,14 +178,17 @@ export class CallArguments {
   }
 
   /**
-   * Encodes an item of the caller's stream for the contract of {@link bytes}. Throws like `adaptItem`.
+   * Encodes the declared properties of an item of the caller's stream, for the contract of {@link bytes}.
+   * Throws like `adaptItem`.
    *
    * @param number Counts from 1.
    */
   encodeItem(item: unknown, number: number): Uint8Array {
     const own = this.#contract;
-    if (!own || !this.#adopted) return encodeValue(item);
+    if (!own) return encodeValue(item);
     const { name, source } = own.operation;
+    // The node reports an item that lacks its type.
+    if (!this.#adopted) return encodeValue(dropUndeclared(source!.item, own.types, item));
     const where = `${this.#target}.${name}: item ${number} of ${source!.name}`;
     return encodeValue(adaptItem(own, this.#adopted, item, where));
   }
