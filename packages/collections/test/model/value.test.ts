@@ -101,6 +101,8 @@ describe('a value', () => {
     });
     let returned = 0;
     for (const seed of seeds(4, 11)) {
+      const valuesByVersion = new Map<number, string | undefined>();
+      let highestVersion = 0;
       const report = await simulateWith({
         seed,
         machines: { leader: () => new Value() },
@@ -110,8 +112,12 @@ describe('a value', () => {
           const value = `${name}/${round}`;
           let version = 0;
           const seen = await record({ kind: 'get' }, async () => {
+            const minVersion = highestVersion;
             const read = await leader.getVersioned();
             ({ version } = read);
+            expect(version).toBeGreaterThanOrEqual(minVersion);
+            expect(valuesByVersion.getOrInsert(version, read.value)).toBe(read.value);
+            highestVersion = Math.max(highestVersion, version);
             return { value: read.value, version: 0 };
           });
           if (!seen) return;
