@@ -10,7 +10,7 @@ import {
 } from '../../../protocol/index.js';
 import type { DeliveryNotice } from '../common/entry-result.js';
 import type { ActivatedOperations, ActivatedVersions } from '../machines/machine-versions.js';
-import { findEventMismatch } from '../machines/table-changes.js';
+import { findEventMismatch, findLostProperties } from '../machines/table-changes.js';
 import type { AgreedLimits } from '../sessions/sessions.js';
 import {
   eventPrefix,
@@ -312,13 +312,24 @@ export class Subscriptions {
     return [notice, ...this.#overflow(topic)];
   }
 
-  /** Ends the subscriptions whose clients would not understand the events of the table that follows `before`. */
-  endMismatched(before: ActivatedOperations): readonly DeliveryNotice[] {
+  /**
+   * Ends the subscriptions whose clients would not understand the events of the table that follows `before`.
+   *
+   * @param rules Those of the new release. From version 3 on, subscriptions also end if no event can match them.
+   */
+  endMismatched(before: ActivatedOperations, rules: number): readonly DeliveryNotice[] {
     const { machine } = before.activated;
     const after = this.#activations.of(machine) ?? before;
     return [...before.operations.values()].flatMap((event) => {
-      const error = event.kind === 'sub' && findEventMismatch(event, before, after);
-      return error ? this.#endAll(eventPrefix(machine, event.id as OperationId), error) : [];
+      if (event.kind !== 'sub') return [];
+      const prefix = eventPrefix(machine, event.id as OperationId);
+      const error = findEventMismatch(event, before, after);
+      if (error) return this.#endAll(prefix, error);
+      const lost = rules >= 3 ? findLostProperties(event, before, after) : undefined;
+      if (!lost) return [];
+      const isAffected = ({ key }: Subscription): boolean =>
+        key.startsWith(prefix) && lost.isUsedBy(parseEventParameters(key));
+      return this.end([...this.#byId.values()].filter(isAffected), lost.error);
     });
   }
 

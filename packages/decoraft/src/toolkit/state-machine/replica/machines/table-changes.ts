@@ -100,6 +100,41 @@ export function findEventMismatch(
     if (!difference) return undefined;
     reason = describeDifference(difference);
   }
+  return createChangedEventError(event, after, reason);
+}
+
+/** The properties that the parameters of an event have lost. No event matches a subscription that has one of them. */
+interface LostProperties {
+  readonly error: DecoraftError;
+  isUsedBy(parameters: readonly unknown[]): boolean;
+}
+
+/** Returns `undefined` if `after` has all properties. The event must have passed {@link findEventMismatch}. */
+export function findLostProperties(
+  event: Operation,
+  before: CallTable,
+  after: ActivatedOperations,
+): LostProperties | undefined {
+  const older = { operation: event, types: before.types };
+  const newer = { operation: after.operations.get(event.id)!, types: after.types };
+  const [difference] = findArgumentDifferences(older, newer, {
+    older: 'before',
+    newer: 'now',
+    keepsProperties: true,
+  });
+  if (!difference) return undefined;
+  const adapt = createCallAdapter(older, newer);
+  return {
+    error: createChangedEventError(event, after, describeDifference(difference)),
+    isUsedBy: (parameters) => adapt(parameters) === undefined,
+  };
+}
+
+function createChangedEventError(
+  event: Operation,
+  after: ActivatedOperations,
+  reason: string,
+): DecoraftError {
   const message = `${after.name}.${event.name} has changed: ${reason}`;
   return new DecoraftError('SchemaMismatch', `${message}; subscribe again with a newly generated client`);
 }
