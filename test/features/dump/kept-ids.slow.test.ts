@@ -101,6 +101,7 @@ const RISING: Kinds<number> = {
   'token of a cron run': runCronJob,
   'token of an idempotency key': (cluster, round) =>
     new clients.IdempotencyKeys(cluster, 'keys').run(round, ({ token }) => token),
+  'ID of a timer': (cluster) => getInboxes(cluster).get('ada').postLater(3_600_000, 'bob', 'later'),
   'ID of an item': async (cluster, round) => (await getQueue(cluster).enqueue(round)).id,
   async 'receipt of a delivery'(cluster, round) {
     await getQueue(cluster, round).enqueue(round);
@@ -133,7 +134,6 @@ const UNIQUE: Kinds<string> = {
 
 /** These are part of the state and go back with it, as the manual says. */
 const GOING_BACK: Kinds<number> = {
-  'ID of a timer': (cluster) => getInboxes(cluster).get('ada').postLater(3_600_000, 'bob', 'later'),
   'version of the weights': (cluster, round) =>
     new ShardWeightsClient(cluster, 'weights').setWeight(round, 2),
   async 'version of the membership'(cluster) {

@@ -438,7 +438,8 @@ export abstract class StateMachine {
    * @param delayMs A finite number. The timer is due at `context.time + delayMs`, or at once if that has passed.
    * @param method The name of a public `@cmd` method of this class, usually an `internal` one.
    * @param args Its arguments, copied immediately.
-   * @returns The timer's ID: store it in a field to {@link cancel} the timer.
+   * @returns The timer's ID: store it in a field to {@link cancel} the timer. It needs 64 bits, and names no other
+   *   timer of this instance after a restore.
    * @throws DecoraftError `InvalidArgument` outside of a command and for an invalid delay, name or argument,
    *   and if this command alone exceeds the limit of pending timers: by default 100,000 for the group, or 1,000
    *   for an entity. If other timers fill that limit, the command is rolled back after its end, with `Overloaded`.

@@ -32,17 +32,9 @@ import {
 import { hashUtf8 } from '../../../rows/index.js';
 import type { ValueCodec } from '../../api/machine.js';
 import type { ActivatedOperations } from '../../replica/machines/machine-versions.js';
-import type { Timer } from '../../replica/timers/timers.js';
+import { getUnusedTimerId, MAX_TIMER_ID, type Timer } from '../../replica/timers/timers.js';
 import { decodeState } from '../../fields/decoder.js';
 import { encodeState } from '../../fields/encoder.js';
-
-/** Leaves room for the later timers of the instance. */
-const MAX_TIMER_ID = 2 ** 52;
-/**
- * Imported values may contain the IDs of timers of any cluster, and nothing tells them from other numbers. So the next
- * ID of an imported instance is the time in microseconds, which is above all IDs that were issued before.
- */
-const TIMER_IDS_PER_MS = 1_000;
 
 const TIMER = /* @__PURE__ */ parseSchema(
   '{ dueMs: number; command: string; args: unknown[]; principal?: { id: string; roles: string[] } }',
@@ -92,10 +84,15 @@ export function toTimer(
   return { id, dueMs, operation, args: new Uint8Array(codec.encode(args)), ...(principal && { principal }) };
 }
 
-/** Returns the ID for the first timer that an instance schedules after its import. */
+/**
+ * Returns the ID for the first timer that an instance schedules after its import. Imported values may contain the IDs
+ * of timers of any cluster, and nothing tells them from other numbers.
+ */
 export function getNextTimerId(imported: readonly Pick<Timer, 'id'>[], timeMs: number): TimerId {
-  const unusedId = Math.min(Math.ceil(timeMs * TIMER_IDS_PER_MS), MAX_TIMER_ID);
-  return imported.reduce((highest, { id }) => Math.max(highest, id + 1), unusedId) as TimerId;
+  return imported.reduce<number>(
+    (highest, { id }) => Math.max(highest, id + 1),
+    getUnusedTimerId(timeMs),
+  ) as TimerId;
 }
 
 /** Returns the principal as another replica would read it from a snapshot. */

@@ -20,6 +20,7 @@ import {
 } from '../../../protocol/index.js';
 import type { RequestedTimer, TimerScheduler, ValueCodec } from '../../api/machine.js';
 import type { Digest } from '../../fields/digest.js';
+import { getRules } from '../../realm/realm.js';
 import { attribute, type Caller, type Requester } from '../timers/attribution.js';
 import { type Claimant, demand, noteShortage, type ObstructedCommand } from './obstacles.js';
 import type { Sending } from './debts.js';
@@ -31,7 +32,7 @@ import {
   weighCall,
 } from '../common/delivery.js';
 import type { CallTable, RegisteredMachine } from '../machines/registration.js';
-import type { Timer, Timers, TimerStore } from '../timers/timers.js';
+import { getUnusedTimerId, type Timer, type Timers, type TimerStore } from '../timers/timers.js';
 import type { QuotaNeed, Shortage } from '../common/shortage.js';
 
 /** A machine that receives a message, in this group or in another. */
@@ -90,6 +91,8 @@ export class Requests implements TimerScheduler, Requester {
   readonly #own: TimerStore;
   /** The timers that the running command has scheduled, in order. */
   readonly #added: Omit<Timer, 'id'>[] = [];
+  /** The ID of the first timer in {@link #added}. */
+  #firstId = 0 as TimerId;
   readonly #messages: NewMessage[] = [];
   /** The weight of {@link #added}. */
   #timerWeight = 0;
@@ -141,8 +144,16 @@ export class Requests implements TimerScheduler, Requester {
     if (principal?.quotas) this.#chargeTimer(claimant, principal, weighCall(call));
     // A time that has passed counts as now. Otherwise a caller could put its timers before all that are overdue.
     const dueMs = nowMs + Math.max(0, delayMs);
+    if (this.#added.length === 0) this.#firstId = this.#chooseFirstId(nowMs);
     this.#added.push({ ...call, dueMs, ...(principal && { principal }) });
-    return (this.#own.getNextId(id) + this.#added.length - 1) as TimerId;
+    return (this.#firstId + this.#added.length - 1) as TimerId;
+  }
+
+  /** A restore takes the next ID back, but not the time. So from version 3 of the rules on, no ID names two timers. */
+  #chooseFirstId(nowMs: number): TimerId {
+    const { id, instance } = this.#machine;
+    const nextId = this.#own.getNextId(id);
+    return getRules(instance) >= 3 ? (Math.max(nextId, getUnusedTimerId(nowMs)) as TimerId) : nextId;
   }
 
   #chargeTimer(claimant: Claimant, payer: LoggedPrincipal, addedWeight: number): void {
@@ -169,7 +180,7 @@ export class Requests implements TimerScheduler, Requester {
     const { command } = this.#change;
     if (!Number.isInteger(id) || this.#cancelled?.has(id)) return false;
     const timer =
-      this.#added[id - this.#own.getNextId(this.#machine.id)] ??
+      this.#added[id - this.#firstId] ??
       this.#own.find(this.#machine.id, id) ??
       messages.findTimer(this.#address, id);
     if (!timer) return false;
@@ -203,6 +214,7 @@ export class Requests implements TimerScheduler, Requester {
 
   commit(): void {
     const { messages } = this.#group;
+    if (this.#added.length > 0) this.#own.adopt(this.#machine.id, [], this.#firstId);
     for (const timer of this.#added) this.#own.add(timer);
     this.#cancelled?.forEach((id) => {
       if (!this.#own.cancel(this.#machine.id, id)) messages.cancelTimers(this.#address, id);

@@ -13,6 +13,15 @@ import type { Shortage } from '../common/shortage.js';
 /** A queue is rebuilt when more cancelled timers than this, and more than are waiting, are left in it. */
 const MIN_CANCELLED = 1_024;
 
+/** Leaves room for the later timers of an instance. */
+export const MAX_TIMER_ID = 2 ** 52;
+const TIMER_IDS_PER_MS = 1_000;
+
+/** Returns the log time in microseconds, which is above all IDs that any cluster has issued before. Logs depend on it. */
+export function getUnusedTimerId(timeMs: number): TimerId {
+  return Math.min(Math.ceil(timeMs * TIMER_IDS_PER_MS), MAX_TIMER_ID) as TimerId;
+}
+
 /** A command that runs when log time reaches its due time. */
 export interface Timer {
   readonly machine: MachineId;
