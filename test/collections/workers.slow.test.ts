@@ -282,3 +282,22 @@ it('failed items cannot be orphaned by another dead-letter queue', async () => {
     'has 1 failed items',
   );
 });
+
+describe('the signal of a queue', () => {
+  it('stops its worker, which first acknowledges its item', async () => {
+    const controller = new AbortController();
+    const own = new Queue(client, 'queues', queue.name, { signal: controller.signal });
+    await cluster.during(Promise.all([queue.enqueue('first'), queue.enqueue('second')]));
+    await cluster.during(own.consume(() => controller.abort()));
+    expect(await cluster.during(queue.count())).toMatchObject({ ready: 1, delivered: 0 });
+  });
+
+  it('ends a receive that waits', async () => {
+    const controller = new AbortController();
+    const own = new Queue(client, 'queues', queue.name, { signal: controller.signal });
+    const receiving = own.receive({ waitMs: 60_000 });
+    await cluster.pass(100);
+    controller.abort(new Error('stopped'));
+    await expect(cluster.during(receiving)).rejects.toThrow('stopped');
+  });
+});

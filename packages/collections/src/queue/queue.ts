@@ -1,4 +1,5 @@
 import { type CallOptions, type Cluster, DecoraftError, type Subscription } from 'decoraft/client';
+import { mergeCallOptions } from 'decoraft/generated/client';
 import {
   checkFilter,
   checkOptionNames,
@@ -175,8 +176,9 @@ const ENQUEUE_OPTIONS = ['delayMs', 'deduplicationId', 'priority', 'maxAttempts'
 export class Queue<Item = Data> {
   readonly name: string;
   readonly #queues: QueuesClient;
-  /** Without the signal of the options: `receive` has its own. */
+  /** Without the signal of the options, so that a cancelled `receive` can withdraw. */
   readonly #receiver: QueuesClient;
+  readonly #arguments: readonly [cluster: Cluster, machine: string, options: CallOptions | undefined];
   readonly #sessions: WaiterSessions<QueueDeliveryNotice>;
   /** The withdrawal of the latest cancelled `receive`. Commands run in order, so earlier ones end before it. */
   #withdrawal: Promise<unknown> = Promise.resolve();
@@ -185,7 +187,7 @@ export class Queue<Item = Data> {
    * @param cluster From `connect`.
    * @param machine The name under which `Queues` is registered on the nodes.
    * @param name Name of the queue, any string. Queues need not be created.
-   * @param options Defaults for every call made through this object.
+   * @param options Defaults for every call made through this object. Its `signal` also stops {@link consume}.
    */
   constructor(cluster: Cluster, machine: string, name: string, options?: CallOptions) {
     if (typeof name !== 'string') {
@@ -195,6 +197,7 @@ export class Queue<Item = Data> {
       );
     }
     this.name = name;
+    this.#arguments = [cluster, machine, options];
     this.#queues = new QueuesClient(cluster, machine, options);
     this.#receiver = new QueuesClient(cluster, machine, withoutSignal(options));
     this.#sessions = getWaiterSessions(cluster, machine, QueuesClient, 'onDelivered', options);
@@ -335,7 +338,8 @@ export class Queue<Item = Data> {
    */
   async receive(options: ReceiveOptions = {}): Promise<readonly Delivery<Item>[]> {
     checkOptionNames(`queue ${this.name}`, options, ['max', 'visibilityMs', 'waitMs', 'signal']);
-    const { max = 1, signal, visibilityMs = 30_000, waitMs = 0 } = options;
+    const { max = 1, visibilityMs = 30_000, waitMs = 0 } = options;
+    const signal = this.#addOwnSignal(options.signal);
     const queues = this.#receiver;
     const pin = this.#sessions.cluster.pin();
     const shouldWait = waitMs !== 0;
@@ -401,13 +405,19 @@ export class Queue<Item = Data> {
     handler: (delivery: HandledDelivery<Item>) => unknown,
     options: ConsumeOptions = {},
   ): Promise<void> {
+    const [cluster, machine, defaults] = this.#arguments;
+    // The handlers that run when the signal aborts must still acknowledge their items.
+    const queue = defaults?.signal
+      ? new Queue<Item>(cluster, machine, this.name, withoutSignal(defaults))
+      : this;
     const source = {
       name: this.name,
-      receive: (receiving: ReceiveOptions) => this.receive(receiving),
-      getSettings: () => this.#queues.getSettings(this.name),
-      whenWithdrawn: () => this.#withdrawal.catch(() => undefined),
+      receive: (receiving: ReceiveOptions) => queue.receive(receiving),
+      getSettings: () => queue.#queues.getSettings(this.name),
+      whenWithdrawn: () => queue.#withdrawal.catch(() => undefined),
     };
-    return consume(this.#sessions.cluster, source, handler, options);
+    const signal = this.#addOwnSignal(options.signal);
+    return consume(cluster, source, handler, signal ? { ...options, signal } : options);
   }
 
   /** Yields the items that have used all their attempts, the earliest failure first. Reads them in pages. */
@@ -446,6 +456,12 @@ export class Queue<Item = Data> {
   /** Returns the number of items and receivers. */
   count(): Promise<QueueCounts> {
     return this.#queues.count(this.name);
+  }
+
+  /** Combines the signal of a call with that of the constructor. */
+  #addOwnSignal(signal: AbortSignal | undefined): AbortSignal | undefined {
+    const [, , defaults] = this.#arguments;
+    return mergeCallOptions(defaults, signal ? { signal } : {}).signal;
   }
 
   async #awaitEnd(id: number, options: CallOptions): Promise<ItemStatus | undefined> {
