@@ -18,6 +18,8 @@ import {
   type Call,
   canonicalEncode,
   checkArguments,
+  type Contract,
+  getContractHash,
   checkEntityKey,
   createOpenApi,
   DEFAULT_GROUP,
@@ -33,11 +35,13 @@ import {
   machineId,
   MAX_IDEMPOTENCY_KEY_LENGTH,
   ONCE,
+  type Operation,
   type OperationId,
   operationId,
   type OperationKind,
   type PropertySchema,
   toRevealedJson,
+  toEntityOperation,
   toKeyedArguments,
 } from '../../toolkit/protocol/index.js';
 import { encodeValue } from '../../toolkit/rpc/index.js';
@@ -106,6 +110,8 @@ interface Route {
   readonly access: Access;
   /** The query `status` of a workflow, if the response waits for the end of the run. */
   readonly awaited?: ApiOperation;
+  /** See {@link createRouteContract}. */
+  readonly contract: Contract | undefined;
 }
 
 interface Match {
@@ -332,6 +338,7 @@ class Routes {
         operation,
         methods: getHttpMethods(isIndex(operation) ? spreadRange(operation) : operation, target.types),
         access: target.getAccess(operation),
+        contract: createRouteContract(target, operation),
       });
       const routes = new Map<unknown, Route>();
       for (const each of listApiOperations(target))
@@ -501,7 +508,7 @@ function callOnce(call: ApiCall): Promise<unknown> {
 
 async function callAndAwait(call: ApiCall, status: ApiOperation): Promise<unknown> {
   if (call.operation !== status) await callOnce(call);
-  const query = toMachineCall({ ...call, operation: status, args: [call.entity] });
+  const query = toMachineCall({ ...call, operation: status, contract: undefined, args: [call.entity] });
   return awaitResult(call.cluster, call.request, query);
 }
 
@@ -529,7 +536,18 @@ function getFirstName({ formerNames, name }: ServedTarget): string {
   return formerNames?.[0] ?? name;
 }
 
-function toMachineCall({ args, entity, operation, target }: ApiCall): MachineCall {
+/**
+ * Returns the types of this node's build for a call of a machine. A group that runs another release then refuses a
+ * property that it lacks, and does not drop it. The result is left out of that comparison, because JSON takes any.
+ */
+function createRouteContract({ kind, types }: ServedTarget, given: ApiOperation): Contract | undefined {
+  if (kind === 'service' || given === LIST_ENTITIES || isIndex(given)) return undefined;
+  const operation = kind === 'entities' ? toEntityOperation(given as Operation) : (given as Operation);
+  const hash = getContractHash(operation, types);
+  return { hash, operation: { ...operation, result: { kind: 'unknown' } }, types };
+}
+
+function toMachineCall({ args, contract, entity, operation, target }: ApiCall): MachineCall {
   const { id, name } = operation;
   return {
     machine: getFirstName(target),
@@ -538,6 +556,7 @@ function toMachineCall({ args, entity, operation, target }: ApiCall): MachineCal
     args,
     key: entity,
     isIndex: isIndex(operation),
+    contract,
   };
 }
 

@@ -28,12 +28,13 @@ export const LIST_KEYS: Operation = {
 
 /** Returns the operations of all entities of a class. */
 export function toEntityTable(table: OperationTable): OperationTable {
-  const key = createText(KEY);
-  const operations = table.operations.map((operation) => ({
-    ...operation,
-    parameters: isIndex(operation) ? operation.parameters : [key, ...operation.parameters],
-  }));
-  return { ...table, operations: [...operations, LIST_KEYS] };
+  return { ...table, operations: [...table.operations.map(toEntityOperation), LIST_KEYS] };
+}
+
+/** Adds the key of an entity to the parameters. An index has none. */
+export function toEntityOperation(operation: Operation): Operation {
+  const { parameters } = operation;
+  return { ...operation, parameters: isIndex(operation) ? parameters : [createText(KEY), ...parameters] };
 }
 
 /** Whether the first argument of an operation is the key of an entity. */

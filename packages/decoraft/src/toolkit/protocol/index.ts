@@ -216,6 +216,7 @@ export {
   LIST_KEYS,
   MAX_LISTED_KEYS,
   takesEntityKey,
+  toEntityOperation,
   toEntityTable,
 } from './entities.js';
 export {
