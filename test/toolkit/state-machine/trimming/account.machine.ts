@@ -22,6 +22,11 @@ export class Account extends StateMachine {
     return ref(Account, key).rename(name);
   }
 
+  @cmd touch(): void {
+    const run: () => void = () => this.user;
+    return run();
+  }
+
   @qry profile(): Profile {
     return this.user;
   }

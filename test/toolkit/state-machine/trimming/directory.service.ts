@@ -15,6 +15,11 @@ export class Directory extends RpcService {
     return user;
   }
 
+  @rpc touch(): void {
+    const run: () => void = () => this.#user;
+    return run();
+  }
+
   @rpc async findLater(): Promise<Profile> {
     return this.#user;
   }

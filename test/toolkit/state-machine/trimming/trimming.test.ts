@@ -64,6 +64,11 @@ describe('a client', () => {
     expect(await cluster.during(call())).toStrictEqual(PROFILE);
   });
 
+  it('receives nothing from a method with the result void', async () => {
+    const calls = Promise.all([clients.ada.touch(), clients.directory.touch()]);
+    expect(await cluster.during(calls)).toEqual([undefined, undefined]);
+  });
+
   it('receives all properties of an unchecked type, which the state has kept', async () => {
     expect(await cluster.during(clients.ada.stored())).toStrictEqual({ ...PROFILE, passwordHash: 'hash' });
   });

@@ -138,7 +138,9 @@ async function* readItems(
  */
 function encodeResult({ method, table, where }: Procedure, value: unknown): Uint8Array {
   try {
-    return encodeValue(dropUndeclared(method.result, table.types, value, { takesNaN: true }));
+    // The compiler lets a function of the type `() => void` return anything.
+    const result = method.result.kind === 'void' ? undefined : value;
+    return encodeValue(dropUndeclared(method.result, table.types, result, { takesNaN: true }));
   } catch (cause) {
     const message = `${where} returned a value that cannot be encoded: ${getErrorMessage(cause)}`;
     throw markFinal('invalid-result', new DecoraftError('Internal', message, { cause }));

@@ -26,7 +26,7 @@ import { ABORTED } from '../../fields/undo-log.js';
 import type { Instances } from './instances.js';
 import type { CallTable, RegisteredMachine } from '../machines/registration.js';
 import type { CommandMethod, CommandObserver } from '../execution/command-method.js';
-import { trimCommandOutput, trimOutput } from '../machines/trim-output.js';
+import { trimCommandOutput, trimOutput, trimsOutput } from '../machines/trim-output.js';
 import type { UserCall, UserCalls } from '../execution/user-calls.js';
 import { reportBug, restoreNames } from '../../fields/bugs.js';
 import { findRealm, runInContext } from '../../realm/realm.js';
@@ -237,14 +237,16 @@ export class BoundOperation implements CommandMethod, CallTarget {
 
   /** A method may keep or change its arguments, so each run needs its own. Throws like {@link callMethod}. */
   run(self: RegisteredMachine, args: Uint8Array, decoded = this.read(args)): Uint8Array {
-    const result = callMethod(self.instance, this.#method, this.#removeKey(decoded));
+    const result = this.invoke(self.instance, decoded);
     if (typeof result !== 'object') return this.#codec.encode(result);
     return readUserValue(() => this.#codec.encode(this.trim(result)));
   }
 
   /** Like {@link run}, but returns the result itself, which may be a part of the state. */
   invoke(self: StateMachine, args: readonly unknown[]): unknown {
-    return callMethod(self, this.#method, this.#removeKey(args));
+    const result = callMethod(self, this.#method, this.#removeKey(args));
+    // The compiler lets a function of the type `() => void` return anything.
+    return this.own.result.kind === 'void' && trimsOutput(this.machine) ? undefined : result;
   }
 
   /** Returns a result of {@link invoke} without its undeclared properties. Runs the getters of the result. */
