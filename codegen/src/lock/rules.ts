@@ -47,7 +47,7 @@ export const RULES = {
   ),
   'query-arguments': clients(
     'existing clients send arguments that it no longer accepts',
-    'Make new parameters optional, or add a new query.',
+    'Keep the old properties and make new parameters optional, or add a new query.',
   ),
   'operation-internal': clients(
     'new calls are rejected',
@@ -64,7 +64,7 @@ export const RULES = {
   'method-removed': clients('clients call it', 'Keep it until no client calls it.'),
   'method-arguments': clients(
     'existing clients send arguments that it no longer accepts',
-    'Make new parameters optional, or add a new method.',
+    'Keep the old properties and make new parameters optional, or add a new method.',
   ),
   'method-kind': clients('existing clients expect other streams', 'Add a new method.'),
   'service-removed': clients('clients call it', 'Keep it until no client calls it.'),

@@ -24,6 +24,7 @@ it('the preview of a rollback names the calls that the old release refuses', () 
   expect(preview(OLD, { parameters: ['{ text: string; owner?: string }'] })).toEqual([
     `${refusal} queries: read [argument 1 (value0.owner)]`,
     `${refusal} commands: write [argument 1 (value0.owner)]`,
+    `${refusal} events: onNotified [argument 1 (value0.owner)]`,
   ]);
   expect(preview({ ...OLD, result: 'string | null' }, { ...OLD, result: 'string' })).toContain(
     `${refusal} queries: read [result]`,

@@ -309,7 +309,10 @@ export class MachineUpgradeCoordinator implements Duty {
         `${call}: this call needs the new build of the machine, but ${reason}`,
       );
     machines.assertNotRemoved(machine);
-    if (machines.activations.isHeld) throw refuse('upgrades are held; call raft.releaseUpgrades() on a node');
+    if (machines.activations.isHeld)
+      throw refuse(
+        'upgrades are held; run `decoraft machine upgrades release`, or call raft.releaseUpgrades()',
+      );
     const { newest } = machines.find(machine)!;
     const running = machines.activations.byApplication.get(getApplication(newest))?.[0];
     if (isWithdrawn(running?.activated, newest.table))

@@ -278,6 +278,7 @@ function listConsequences(
   const refusal = `Services and clients stay new, and release ${target.release} may refuse their calls of these`;
   note(listChangedCalls('qry', active, target), `${refusal} queries`);
   note(listChangedCalls('cmd', active, target), `${refusal} commands`);
+  note(listChangedCalls('sub', active, target), `${refusal} events`);
 
   const changed = findChangedParts(target.code?.fingerprint, active.code?.fingerprint);
   const indexes = changed.filter((part) => part.startsWith(INDEX_PART) || isTableIndexPart(part));
@@ -293,7 +294,7 @@ function listConsequences(
 
 /** Lists the operations whose callers may fail after the switch, each with the places at which the types differ. */
 function listChangedCalls(
-  kind: 'cmd' | 'qry',
+  kind: 'cmd' | 'qry' | 'sub',
   active: ActivatedOperations,
   target: ActivatedOperations,
 ): readonly string[] {
