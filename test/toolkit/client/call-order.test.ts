@@ -113,3 +113,14 @@ it('queries that have waited together share a request', async () => {
   const counts = ['b', 'c'].map((id) => cluster.node(id).readCounts.linearizable);
   expect(counts.toSorted((left, right) => left - right)).toEqual([0, 100]);
 });
+
+it('a query that is aborted while it waits is not sent', async () => {
+  const { cluster, till } = await start();
+  const controller = new AbortController();
+  const saved = till.save('k', 5);
+  const read = till.with({ signal: controller.signal }).read('k');
+  controller.abort(new Error('stopped'));
+  await expect(read).rejects.toThrow('stopped');
+  expect(await cluster.during(Promise.all([saved, till.read('k')]))).toEqual([undefined, 5]);
+  expect(cluster.node('b').readCounts.linearizable + cluster.node('c').readCounts.linearizable).toBe(1);
+});

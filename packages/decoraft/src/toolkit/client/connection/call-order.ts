@@ -1,9 +1,10 @@
-import { type Clock, DecoraftError, type Resolvers, WaitQueue } from '../../base/index.js';
+import { type Clock, DecoraftError, onAbort, type Resolvers, WaitQueue } from '../../base/index.js';
 import { describeTimeLimit, type MachineCall } from './group-call.js';
 import { type CallOptions, DEFAULT_TIMEOUT_MS } from './options.js';
 
 type Turn =
   | { readonly kind: 'command'; readonly name: string }
+  /** `start` removes the turn from its queue. */
   | { readonly kind: 'query'; readonly start: () => void };
 
 /**
@@ -29,10 +30,7 @@ export class CallOrder {
     const finish = (): void => {
       if (!entry.isQueued) return;
       turns.remove(entry);
-      for (let turn = turns.first; turn?.kind === 'query'; turn = turns.first) {
-        turns.shift();
-        turn.start();
-      }
+      for (let turn = turns.first; turn?.kind === 'query'; turn = turns.first) turn.start();
       if (turns.size === 0) byKey.delete(key);
       if (byKey.size === 0) this.#turns.delete(machine);
     };
@@ -61,23 +59,33 @@ export class CallOrder {
   ): void {
     const turns = this.#turns.get(machine)?.get(key);
     if (!turns || options.overtakeCommands || options.consistency === 'local') return start(options);
-    const { timeoutMs = DEFAULT_TIMEOUT_MS } = options;
+    const { signal, timeoutMs = DEFAULT_TIMEOUT_MS } = options;
+    signal?.throwIfAborted();
     const deadlineMs = this.#clock.monotonicMs() + timeoutMs;
+    const leave = (): void => {
+      turns.remove(entry);
+      timer.cancel();
+      removeListener();
+    };
     const entry = turns.add({
       kind: 'query',
       start: () => {
-        timer.cancel();
+        leave();
         // Whole milliseconds let the queries of one turn share a request again.
         start({ ...options, timeoutMs: Math.max(1, Math.floor(deadlineMs - this.#clock.monotonicMs())) });
       },
     });
     const timer = this.#clock.after(timeoutMs, () => {
-      turns.remove(entry);
+      leave();
       const command = turns.first as Turn & { readonly kind: 'command' };
       const cause = `this client's earlier command ${machine}.${command.name} has not returned`;
       const remedy = 'retry, or set overtakeCommands if the query need not see that command';
       const message = `${machine}.${name}: no response ${describeTimeLimit(options)}, because ${cause}; ${remedy}`;
       resolvers.reject(new DecoraftError('Unavailable', message));
+    });
+    const removeListener = onAbort(signal, () => {
+      leave();
+      resolvers.reject(signal!.reason);
     });
   }
 }
