@@ -198,7 +198,7 @@ class Selection extends SchemaMatcher {
       const at = expected < names.length && names[expected] === name ? expected : positions.get(name);
       if (at !== undefined) expected = at + 1;
       const shape = at === undefined ? other : shapes[at];
-      if (!shape) {
+      if (!shape || (shape.isVoid && object[name] !== undefined)) {
         copy ??= copyBefore(name, object);
         continue;
       }

@@ -29,12 +29,15 @@ export class Shape {
   readonly schemas: readonly Schema[];
   /** Whether no value can have an undeclared property at any depth, as for `unknown` or `string[]`. */
   readonly keepsAll: boolean;
+  /** Whether the only value is `undefined`, as for a property that `?: never` forbids. */
+  readonly isVoid: boolean;
   readonly #types: NamedTypes;
   #parts: PartShapes | undefined;
 
   constructor(schemas: readonly Schema[], types: NamedTypes) {
     this.schemas = schemas;
     this.#types = types;
+    this.isVoid = schemas.length === 1 && schemas[0]!.kind === 'void';
     const takesAnything = schemas.some((schema) =>
       getOptionsByKind(schema, types).others.some(({ kind }) => kind === 'unknown'),
     );

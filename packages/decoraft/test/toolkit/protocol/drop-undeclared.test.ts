@@ -45,6 +45,8 @@ describe.each([false, true])('with copiesAll: %s', (copiesAll) => {
     ],
     ['Row', { id: STORED, hash: 'x' }, { id: STORED }],
     ['Row', { hash: 'x' }, {}],
+    ['{ id: number; hash?: undefined }', STORED, ROW],
+    ['{ id: number; hash?: undefined }', { id: 1, hash: undefined }, { id: 1, hash: undefined }],
     ['Row[]', [null, [STORED], STORED], [null, [STORED], ROW]],
     ['[Row]', [STORED, STORED], [ROW, STORED]],
     ['{ a: Row } | { b: Row }', { a: { id: '1', hash: 'x' }, hash: 'x' }, { a: { id: '1' } }],
