@@ -24,6 +24,7 @@ import { defineRelease } from '../support/releases.js';
 import { run } from '../../packages/cli/src/run.js';
 import { SourceCounter } from '../support/source-counter.js';
 import { breakCounter } from './faulty-counter.js';
+import { createBuild } from '../toolkit/state-machine/upgrades/typed-builds.js';
 
 const PATIENT = { timeout: 90_000, interval: 100 };
 const secret = createSecret();
@@ -159,6 +160,15 @@ it('gets, calls and watches with the types of the cluster', async () => {
     'status --addresses=': 'set DECORAFT_ADDRESSES',
   })) {
     await eventually(line).toSatisfy((text: string) => text.startsWith('2: ') && text.includes(message));
+  }
+});
+
+it('refuses a property that the type of an argument lacks', async () => {
+  const notes = createBuild('notes', { parameters: ['{ text: string }'] });
+  await startCluster(['a'], { machines: { users: new KeyValue(), notes: new notes.Machine() } });
+  for (const line of ['call notes.write', 'get notes.read']) {
+    await eventually(`${line} {"text":"a"}`).toMatch(/^0: /);
+    expect(await decoraft(`${line} {"text":"a","ifVersion":3}`)).toMatch(/^2: .*"ifVersion" is unknown/);
   }
 });
 

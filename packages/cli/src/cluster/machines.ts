@@ -4,8 +4,9 @@ import type { MachineCall } from 'decoraft/internal/client';
 import type { ReflectedMachine } from 'decoraft/internal/service/client';
 import { getErrorMessageWithoutCode } from 'decoraft/internal/base';
 import {
-  checkArguments,
+  checkEnteredArguments,
   CONSISTENCIES,
+  createArgumentsContract,
   DEFAULT_GROUP,
   describeOperation,
   type Operation,
@@ -116,7 +117,10 @@ function withCall(
     if (name === undefined || (listed.length > 0 && texts.length === 0))
       return printChoices(invocation, kind, listed);
     const choice = selectChoice(choices, kind, name);
-    await work(cluster.group(choice.machine.group), toCall(choice, texts));
+    const { machine, operation } = choice;
+    // The types are those of the node's build, while the group may still run another release.
+    const contract = createArgumentsContract(operation, machine.types);
+    await work(cluster.group(machine.group), { ...toCall(choice, texts), contract });
   });
 }
 
@@ -185,7 +189,7 @@ export function toCall(choice: Choice, texts: readonly string[]): MachineCall {
     return parameter ? parseEnteredValue(text, parameter.schema, machine.types) : text;
   });
   try {
-    checkArguments(operation, machine.types, args, name);
+    checkEnteredArguments(operation, machine.types, args, name);
   } catch (cause) {
     throw new UsageError(`${getErrorMessageWithoutCode(cause)}\n  ${describeChoice(choice)}`, { cause });
   }

@@ -1,7 +1,7 @@
 import { useState } from 'preact/hooks';
 import type { Cluster, LiveQuery } from '../../src/toolkit/client/index.js';
 import {
-  checkArguments,
+  checkEnteredArguments,
   describeSchema,
   getUnionOptions,
   isEngineIndex,
@@ -170,7 +170,7 @@ function CallForm({
     const args = fields.map((field) => readField(field, types, data));
     if (rest) args.push(...[args.pop() ?? []].flat());
     while (args.at(-1) === undefined && parameters[args.length - 1]?.optional) args.pop();
-    checkArguments(operation, types, args, `${machine.name}.${name}`);
+    checkEnteredArguments(operation, types, args, `${machine.name}.${name}`);
     const call = { machine: machine.name, operation: id, name, args, isIndex: isIndex(operation) };
     if (operation.internal) {
       const key = takesEntityKey(operation) ? (args[0] as string) : undefined;

@@ -19,7 +19,7 @@ import {
   canonicalEncode,
   checkArguments,
   type Contract,
-  getContractHash,
+  createArgumentsContract,
   checkEntityKey,
   createOpenApi,
   DEFAULT_GROUP,
@@ -538,13 +538,12 @@ function getFirstName({ formerNames, name }: ServedTarget): string {
 
 /**
  * Returns the types of this node's build for a call of a machine. A group that runs another release then refuses a
- * property that it lacks, and does not drop it. The result is left out of that comparison, because JSON takes any.
+ * property that it lacks, and does not drop it.
  */
 function createRouteContract({ kind, types }: ServedTarget, given: ApiOperation): Contract | undefined {
   if (kind === 'service' || given === LIST_ENTITIES || isIndex(given)) return undefined;
   const operation = kind === 'entities' ? toEntityOperation(given as Operation) : (given as Operation);
-  const hash = getContractHash(operation, types);
-  return { hash, operation: { ...operation, result: { kind: 'unknown' } }, types };
+  return createArgumentsContract(operation, types);
 }
 
 function toMachineCall({ args, contract, entity, operation, target }: ApiCall): MachineCall {

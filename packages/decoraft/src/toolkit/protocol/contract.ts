@@ -50,6 +50,15 @@ export function createContract(operation: Operation | ServiceMethod, types: Name
 }
 
 /**
+ * Returns a contract for a caller that takes any result, such as HTTP. A node with other types then only refuses
+ * the arguments that it would not keep whole.
+ */
+export function createArgumentsContract(operation: Operation, types: NamedTypes): Contract {
+  const hash = getContractHash(operation, types);
+  return { hash, operation: { ...operation, result: { kind: 'unknown' } }, types };
+}
+
+/**
  * Returns the arguments of a call as another contract takes them; `undefined` if the call does not fit that
  * contract.
  */
@@ -101,10 +110,27 @@ export function adaptItem(
 }
 
 /**
+ * Checks the arguments that an operator has entered. A property that their type lacks is a mistake, so it is not dropped.
+ *
+ * @throws DecoraftError `InvalidArgument`
+ */
+export function checkEnteredArguments(
+  operation: Operation | ServiceMethod,
+  types: NamedTypes,
+  args: readonly unknown[],
+  where: string,
+): void {
+  const name = findDroppedProperty(args, checkArguments(operation, types, args, where));
+  if (name === undefined) return;
+  const message = `${where}: the property ${JSON.stringify(name.slice(0, 80))} is unknown; check its spelling`;
+  throw new DecoraftError('InvalidArgument', message);
+}
+
+/**
  * Returns the name of a property of `given`, at any depth, that its checked copy lacks. A property whose value is
  * `undefined` counts as absent.
  */
-export function findDroppedProperty(given: unknown, kept: unknown): string | undefined {
+function findDroppedProperty(given: unknown, kept: unknown): string | undefined {
   if (Object.is(given, kept)) return undefined;
   if (given instanceof Map || given instanceof Set)
     return findDroppedProperty([...given], [...(kept as Iterable<unknown>)]);

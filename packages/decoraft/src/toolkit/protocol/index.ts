@@ -107,11 +107,12 @@ export {
 export {
   adaptItem,
   type CallAdapter,
+  checkEnteredArguments,
+  createArgumentsContract,
   createCallAdapter,
   type Contract,
   contractHash,
   createContract,
-  findDroppedProperty,
   getContractHash,
   prependContractHash,
   readCall,

@@ -1,5 +1,4 @@
-import { DecoraftError } from '../../base/index.js';
-import { checkArguments, findDroppedProperty, readCall } from '../../protocol/index.js';
+import { checkEnteredArguments, readCall } from '../../protocol/index.js';
 import { type CallContext, decodeValue, type Method } from '../../rpc/index.js';
 import type { ProcedureDescription } from '../../service/index.js';
 
@@ -11,10 +10,8 @@ export function refuseUndeclared(unary: Method): Method {
   const target = { operation: method, types: table.types, where };
   const handle = (payload: Uint8Array, call: CallContext) => {
     const given = readCall(target, payload, { decode: decodeValue, keepsUndeclared: true });
-    const name = findDroppedProperty(given, checkArguments(method, table.types, given, where));
-    if (name === undefined) return unary.handle(payload, call);
-    const message = `${where}: the property ${JSON.stringify(name.slice(0, 80))} is unknown; check its spelling`;
-    throw new DecoraftError('InvalidArgument', message);
+    checkEnteredArguments(method, table.types, given, where);
+    return unary.handle(payload, call);
   };
   return { ...unary, handle };
 }
