@@ -24,7 +24,7 @@ import { weighState } from '../../../../packages/decoraft/src/toolkit/state-mach
 import { FullReplica } from '../../../support/replicas.js';
 import { seeds } from '../../../support/seeds.js';
 import { Plain } from './transactions/generated/operations.js';
-import { NEVER, STEPS } from './transactions/plain.machine.js';
+import { FIRST_TIMER, NEVER, STEPS } from './transactions/plain.machine.js';
 import { Reference } from './transactions/reference.js';
 
 describe('a command that throws changes nothing', () => {
@@ -178,6 +178,7 @@ function createReplica(machine: StateMachine, options?: ReplicaOptions): Replica
   const table = encodeOperationTable(getOperations(machine));
   const machines = [{ machine: machineId('machine'), name: 'machine', version: 1, table }];
   Array.from(replica.upgrades.activate({ kind: 'agree-machines', onlyFirst: false, machines }, 0, 0));
+  replica.timers.adopt(machineId('machine'), [], FIRST_TIMER);
   return replica;
 }
 

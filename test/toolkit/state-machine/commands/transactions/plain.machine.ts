@@ -5,6 +5,9 @@ export const STEPS = 16;
 /** The step at which a successful command would throw. */
 export const NEVER = -1;
 
+/** Above the IDs that follow from the log time in a test, so that all versions of the rules count from here. */
+export const FIRST_TIMER = 1e9 as TimerId;
+
 /** Runs random steps on its fields, events and timers, and throws before a given step. */
 export class Plain extends StateMachine {
   isExotic: boolean;
@@ -37,7 +40,7 @@ export class Plain extends StateMachine {
       if (choice === 1) delete this.optional;
       if (choice === 2) this.list = [...this.list, this.context.random()];
       if (choice === 3) this.onStep().notify(step);
-      if (choice === 4) steps.note(this.cancel(steps.below(6) as TimerId));
+      if (choice === 4) steps.note(this.cancel((FIRST_TIMER - 1 + steps.below(6)) as TimerId));
       if (choice === 5) this.record = { ...this.record, a: this.trySchedule(steps) };
       if (choice === 6) steps.note(++this.count);
     }
