@@ -877,7 +877,10 @@ function checkChangedOptions(original: CallOptions, changed: CallOptions): void 
 
 /** Returns the call with the arguments that an interceptor may have replaced. */
 function withArguments(call: MachineCall, { args }: ClientRequest): MachineCall {
-  return args === call.args ? call : { ...call, args, key: call.key && (args[0] as string) };
+  if (args === call.args) return call;
+  // The key of an operator's call is not its first argument.
+  const startsWithKey = call.key !== undefined && call.key === call.args[0];
+  return { ...call, args, key: startsWithKey ? (args[0] as string) : call.key };
 }
 
 /** A token is valid for one group only, so it is not passed on. */
