@@ -114,7 +114,7 @@ export const DUMPS: readonly Mutation[] = [
   },
   {
     name: 'import: a new timer gets an ID that the data may store',
-    file: `${SOURCE}/toolkit/state-machine/features/operator/imported-data.ts`,
+    file: `${SOURCE}/toolkit/state-machine/replica/timers/timers.ts`,
     find: 'TIMER_IDS_PER_MS = 1_000',
     replace: 'TIMER_IDS_PER_MS = 0',
     test: IMPORT_DUMP,

@@ -8,6 +8,7 @@ export class Depot extends StateMachine {
   static override readonly commandsThatAddData = ['store', 'plan', 'publish'];
 
   private texts: string[] = [];
+  private timers: TimerId[] = [];
 
   // decoraft-allow deferred-command-public: tests call it in both ways
   @cmd store(size: number, _load?: string): void {
@@ -19,7 +20,7 @@ export class Depot extends StateMachine {
   @cmd plan(count: number): void {
     this.store(count);
     try {
-      for (let at = 0; at < count; at++) this.schedule(1e9, 'remove');
+      for (let at = 0; at < count; at++) this.timers.push(this.schedule(1e9, 'remove'));
     } catch {
       this.store(0);
     }
@@ -44,8 +45,8 @@ export class Depot extends StateMachine {
     else this.schedule(0, 'publish', size, bytes);
   }
 
-  @cmd drop(timer: number): void {
-    this.cancel(timer as TimerId);
+  @cmd dropOldest(): void {
+    this.cancel(this.timers.shift()!);
   }
 
   // decoraft-allow deferred-command-public: tests call it in both ways

@@ -49,9 +49,10 @@ describe('work that fits later', () => {
     const log = new DepotLog();
     log.run(BACKEND, 'a', 'plan', 5);
     log.run(BACKEND, 'a', 'tell', 'a', 'plan', 3_998);
-    for (const timer of [1, 2]) log.run(BACKEND, 'a', 'drop', timer);
+    log.run(BACKEND, 'a', 'dropOldest');
+    log.run(BACKEND, 'a', 'dropOldest');
     expect([log.status.waiting, log.replica.nextDueMs > log.replica.time + 60_000]).toEqual([1, true]);
-    log.run(BACKEND, 'a', 'drop', 3);
+    log.run(BACKEND, 'a', 'dropOldest');
     expect([log.status, log.rollbacks]).toEqual([NONE, 1]);
   });
 
@@ -61,7 +62,7 @@ describe('work that fits later', () => {
     log.run(eve, 'a', 'plan', 1);
     if (method === 'plan') log.run(eve, 'a', 'defer', method, 4);
     else log.run(eve, 'a', 'tell', 'a', method, 4);
-    log.run(eve, 'a', 'drop', 1);
+    log.run(eve, 'a', 'dropOldest');
     expect(log.status).toEqual(NONE);
   });
 

@@ -15,7 +15,8 @@ const STORED_FORMAT = 2;
 
 /**
  * The rules that a new release runs under: its globals, its top-level values, the values that it may store, the
- * trimming of its results, and the IDs of its timers. A release keeps its rules for good, so that its log replays as it has run.
+ * trimming of its results, and the IDs of its timers. A release keeps its rules for good, so that its log replays as
+ * it has run.
  */
 export const RULES_VERSION = 3;
 

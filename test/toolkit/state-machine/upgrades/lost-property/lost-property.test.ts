@@ -21,8 +21,8 @@ it('a rollback that removes a property of a parameter ends the subscriptions tha
   const regional = radio.onPlayed({ name: 'jazz', region: 'north' });
   await cluster.during(Promise.all([national.ready, regional.ready]));
 
-  const { clock, network: transport, random } = cluster;
-  const admin = new ClusterAdmin({ addresses: [cluster.address('a')], clock, random, transport });
+  const { clock, network: transport } = cluster;
+  const admin = new ClusterAdmin({ addresses: [cluster.address('a')], clock, transport });
   await cluster.during(admin.rollBack().finally(() => admin.close()));
   await cluster.during(radio.play('jazz', 'So What'));
 

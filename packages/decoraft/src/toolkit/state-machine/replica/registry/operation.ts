@@ -237,22 +237,25 @@ export class BoundOperation implements CommandMethod, CallTarget {
 
   /** A method may keep or change its arguments, so each run needs its own. Throws like {@link callMethod}. */
   run(self: RegisteredMachine, args: Uint8Array, decoded = this.read(args)): Uint8Array {
-    const result = this.invoke(self.instance, decoded);
+    const result = this.#dropIfVoid(callMethod(self.instance, this.#method, this.#removeKey(decoded)));
     if (typeof result !== 'object') return this.#codec.encode(result);
     return readUserValue(() => this.#codec.encode(this.trim(result)));
   }
 
   /** Like {@link run}, but returns the result itself, which may be a part of the state. */
   invoke(self: StateMachine, args: readonly unknown[]): unknown {
-    const result = callMethod(self, this.#method, this.#removeKey(args));
-    // The compiler lets a function of the type `() => void` return anything.
-    return this.own.result.kind === 'void' && trimsOutput(this.machine) ? undefined : result;
+    return this.#dropIfVoid(callMethod(self, this.#method, this.#removeKey(args)));
   }
 
   /** Returns a result of {@link invoke} without its undeclared properties. Runs the getters of the result. */
   trim(result: unknown): unknown {
     const trim = this.own.kind === 'cmd' ? trimCommandOutput : trimOutput;
     return trim(this.machine, this.own.result, result);
+  }
+
+  /** The compiler lets a function of the type `() => void` return anything. */
+  #dropIfVoid(result: unknown): unknown {
+    return this.own.result.kind === 'void' && trimsOutput(this.machine) ? undefined : result;
   }
 
   #removeKey(args: readonly unknown[]): readonly unknown[] {
