@@ -114,7 +114,10 @@ async function startMailbox(context) {
   const server = createServer((socket) => {
     let isInBody = false;
     socket.write('220 ready\r\n');
-    createInterface(socket).on('line', (line) => {
+    const lines = createInterface(socket);
+    // The drill ends by killing the servers, which may reset their connections.
+    lines.on('error', () => socket.destroy());
+    lines.on('line', (line) => {
       if (line.includes('/reset#')) mailbox.count += 1;
       if (isInBody && line !== '.') return;
       isInBody = line === 'DATA';
