@@ -8,7 +8,8 @@
  * 3. `dispatcher.ts`, `streams.ts`: pass requests to handlers and send the results; limits and deadlines.
  *    On a busy server, requests wait in `waiting-requests.ts` for their turn in `../work-scheduler.ts`.
  * 4. `service-registry.ts`: registered services, their limits and interceptors.
- * 5. `websocket-listener.ts`, `message-limit.ts`: the only users of Node's HTTP server and `ws`.
+ * 5. `websocket-listener.ts`, `websocket-handshakes.ts`, `message-limit.ts`: the only users of Node's HTTP server
+ *    and `ws`.
  * 6. `http-routes.ts`, `http-exchange.ts`: plain HTTP on the same port.
  * 7. `../security/`: `gate.ts` identifies, counts and admits the callers of every transport, and `seats.ts`
  *    limits their connections.

@@ -1,3 +1,5 @@
+import type { IncomingMessage } from 'node:http';
+import type { Duplex } from 'node:stream';
 import {
   afterEventLoopTurn,
   DecoraftError,
@@ -39,7 +41,12 @@ import { type HttpHandler, type HttpRequest, HttpRoutes } from './http-routes.js
 import { callLocally, type LocalCall } from './local-call.js';
 import { type ResolvedServerOptions, resolveServerOptions, type RpcServerOptions } from './options.js';
 import { type ServiceDescription, type ServiceOptions, ServiceRegistry } from './service-registry.js';
-import { checkOrigins, listenLocally, webSocketListener } from './websocket-listener.js';
+import {
+  checkOrigins,
+  listenLocally,
+  type WebSocketListener,
+  webSocketListener,
+} from './websocket-listener.js';
 
 /**
  * Calls a handler and returns its result, e.g. to set context variables for it. Called before the request is
@@ -86,6 +93,7 @@ function resolveSocketLimits(given: Partial<RpcLimits> | undefined, logger: Logg
 export class RpcServer {
   readonly #options: ResolvedServerOptions;
   readonly #listener: Listener;
+  readonly #sockets: WebSocketListener;
   readonly #scope: ServerScope;
   readonly #security: ServerSecurity;
   readonly #registry: ServiceRegistry;
@@ -134,7 +142,7 @@ export class RpcServer {
       limits,
     );
     const gate = new Gate(authenticator, accounts, limits, clock);
-    const sockets = webSocketListener({
+    this.#sockets = webSocketListener({
       origins,
       logger,
       routes: this.#routes,
@@ -143,9 +151,10 @@ export class RpcServer {
       refusals,
       requiresTls: tls !== undefined && !insecure,
       authenticates: authenticator !== undefined,
+      insecure,
       onConnection: () => scheduler.recordConnection(),
     });
-    this.#listener = options.listener ?? (shortcut ? listenLocally(sockets) : sockets);
+    this.#listener = options.listener ?? (shortcut ? listenLocally(this.#sockets) : this.#sockets);
     const isDraining = () => this.#closing !== undefined;
     const handlerWrapper = () => this.#handlerWrapper;
     this.#scope = {
@@ -331,6 +340,22 @@ export class RpcServer {
    */
   acceptOwnPages(accepts: (request: HttpRequest) => boolean): void {
     this.#routes.acceptsOwnPage = accepts;
+  }
+
+  /**
+   * Takes a WebSocket from another HTTP server of this process, so that a page needs only one port.
+   *
+   * This server checks the origin and the token, as on its own port. But it does not require TLS, and ignores the
+   * certificate of the client. A server without authentication only takes sockets from its own computer. The response
+   * is 503 before {@link listen}, after {@link close}, and with a custom `listener`.
+   *
+   * @example
+   * ```ts
+   * webServer.on('upgrade', (request, socket, head) => node.server.upgrade(request, socket, head));
+   * ```
+   */
+  upgrade(request: IncomingMessage, socket: Duplex, head: Buffer): void {
+    this.#sockets.handOver({ request, socket, head });
   }
 
   /** Whether clients need a token or a certificate. */

@@ -1,55 +1,32 @@
 import cluster from 'node:cluster';
-import {
-  createServer,
-  type IncomingMessage,
-  type Server,
-  type ServerResponse,
-  STATUS_CODES,
-} from 'node:http';
+import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
-import { type RawData, type WebSocket, WebSocketServer } from 'ws';
-import {
-  DecoraftError,
-  getErrorMessage,
-  type Logger,
-  systemClock,
-  ThrottledLogger,
-} from '../../base/index.js';
+import { DecoraftError, getErrorMessage, systemClock, ThrottledLogger } from '../../base/index.js';
 import { estimateFreeDescriptors } from '../../descriptors/index.js';
 import {
-  type AcceptedConnection,
   type BoundListener,
   type ClientCertificate,
-  type ConnectionEvents,
-  FIRST_MESSAGE_HEADER,
   formatAddress,
-  isLoopback,
   type Listener,
   parseAddress,
 } from '../connection.js';
-import { CloseCode, truncateCloseReason } from '../frames.js';
 import type { RpcLimits } from '../limits.js';
 import { MemoryEndpoint, registerLocalServer } from '../memory-transport.js';
-import { logRefusal } from '../security/access.js';
 import type { Seat, Seats } from '../security/seats.js';
 import { getClientCertificate, getSocketKey, type ServerTls } from '../security/server-tls.js';
-import { webSocketOptions } from '../websocket-dialer.js';
-import { buffers } from '../websocket.node.js';
 import { getRemoteAddress, NodeRequest, serveNode } from './http-exchange.js';
-import { getForwardedFor, HttpRoutes } from './http-routes.js';
-import { MessageLimit } from './message-limit.js';
+import { HttpRoutes } from './http-routes.js';
+import {
+  type HandshakeOptions,
+  Handshakes,
+  isPrivate,
+  rejectUpgrade,
+  type Upgrade,
+} from './websocket-handshakes.js';
 
 /** Per period of the logger. */
 const MAX_LOGGED_ORIGINS = 64;
-const MAX_ORIGIN_LENGTH = 200;
-
-/** Logs a rejected origin, because browsers do not tell the page why it was rejected. */
-function logOrigin(logger: ThrottledLogger, fullOrigin: string, remoteAddress: string): void {
-  const origin = fullOrigin.slice(0, MAX_ORIGIN_LENGTH);
-  const message = `rejected a page from ${origin}; to allow it, add this origin to \`origins\``;
-  logger.logOnce(origin, 'warn', message, { origin, remoteAddress });
-}
 
 /**
  * Throws `InvalidArgument` for origins that browsers never send, e.g. with a trailing slash: they would never
@@ -74,23 +51,17 @@ function parseOrigin(text: unknown): string | undefined {
   return origin === 'null' ? `${protocol}//${host}` : origin;
 }
 
-export interface WebSocketListenerOptions {
-  /** Browser origins that may connect. */
-  readonly origins: readonly string[];
-  readonly logger: Logger;
-  /** Handlers of requests that are not WebSockets; none by default. */
-  readonly routes?: HttpRoutes;
+export interface WebSocketListenerOptions extends HandshakeOptions {
   /** The seats of the gate. Without them, a connection takes its seat after the handshake. */
   readonly seats?: Seats;
   readonly tls?: ServerTls | undefined;
-  /** Whether WebSockets from other machines need TLS. */
-  readonly requiresTls?: boolean;
-  /** Logs the faults that any client can repeat. */
-  readonly refusals?: ThrottledLogger;
-  /** Whether clients must authenticate before they may send large messages. */
-  readonly authenticates?: boolean;
   /** Called for each accepted socket, before its first byte. */
   readonly onConnection?: () => void;
+}
+
+export interface WebSocketListener extends Listener {
+  /** Takes a socket that another HTTP server has accepted. Responds with 503 unless this listener is listening. */
+  handOver(upgrade: Upgrade): void;
 }
 
 const BODY_TIMEOUT_MS = 60_000;
@@ -99,16 +70,22 @@ const IDLE_TIMEOUT_MS = 620_000;
 /** With Node's default of 511, clients that reconnect together lose packets and wait for a second. */
 const BACKLOG = 4_096;
 
-type Accept = (connection: AcceptedConnection) => ConnectionEvents;
-
 const httpServers = new WeakSet<Server>();
 
 /** Tells the HTTP server of a {@link webSocketListener} from those of the program. */
 export const isRpcHttpServer = (server: Server): boolean => httpServers.has(server);
 
 /** Listens for WebSockets on its own HTTP server, which passes all other requests to the routes. */
-export function webSocketListener(options: WebSocketListenerOptions): Listener {
+export function webSocketListener(options: WebSocketListenerOptions): WebSocketListener {
+  let listening: Handshakes | undefined;
   return {
+    handOver(upgrade): void {
+      if (!listening) return rejectUpgrade(upgrade.socket, 503, 'This server is not running.\n');
+      // The program may have kept the socket until its `close` event, for which its seat would wait forever.
+      if (upgrade.socket.destroyed) return;
+      options.onConnection?.();
+      listening.handleHandedOver(upgrade, options.seats && takeSeat(options.seats, upgrade.request.socket));
+    },
     async listen(address, accept, limits): Promise<BoundListener> {
       const { host, port } = parseAddress(address);
       const server = createHttpServer(limits, options.routes?.api !== undefined);
@@ -117,61 +94,14 @@ export function webSocketListener(options: WebSocketListenerOptions): Listener {
       if (options.onConnection) server.on('connection', options.onConnection);
       const findSeat = options.seats && seatSockets(server, options.seats);
       const warnings = new ThrottledLogger(options.logger, systemClock, MAX_LOGGED_ORIGINS);
-      const webSockets = new WebSocketServer({
-        noServer: true,
-        clientTracking: false,
-        ...webSocketOptions(limits),
-      });
+      const handshakes = new Handshakes(options, warnings, accept, limits);
       const { routes = new HttpRoutes(options.logger) } = options;
       server.on('request', (request, response) =>
         routeRequest({ ...options, routes }, request, response, findSeat?.(request.socket)),
       );
-      server.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) => {
-        socket.on('error', () => undefined);
-        const { origin } = request.headers;
-        // Browsers always send an Origin, other clients never do.
-        if (
-          origin !== undefined &&
-          !options.origins.includes(origin) &&
-          !routes.isFromOwnPage(new NodeRequest(request))
-        ) {
-          logOrigin(warnings, origin, getRemoteAddress(request));
-          return rejectUpgrade(socket, 403, `Origin ${origin} is not in this server's \`origins\`.\n`);
-        }
-        if (options.requiresTls && !isPrivate(request.socket)) {
-          if (options.refusals)
-            logRefusal(
-              options.refusals,
-              'refused a connection without TLS: the client needs the secret or a token',
-              getRemoteAddress(request),
-            );
-          return rejectUpgrade(socket, 426, 'This server requires TLS; connect with wss://.\n');
-        }
-        webSockets.handleUpgrade(request, socket, head, (webSocket) => {
-          const remoteAddress = getRemoteAddress(request);
-          const input = options.authenticates && new MessageLimit(socket, webSocket);
-          const security = input && {
-            certificate: getClientCertificate(request.socket),
-            forwardedFor: getForwardedFor(request),
-            authenticated: (maxMessageBytes: number) => input.setMaxMessageBytes(maxMessageBytes),
-          };
-          adopt(
-            webSocket,
-            remoteAddress,
-            (connection) => {
-              const events = accept(
-                Object.assign(connection, security, { seat: findSeat?.(request.socket) }),
-              );
-              if (input) input.onHeld = (bytes) => events.receiving?.(bytes);
-              return events;
-            },
-            options,
-          );
-          const firstMessage = request.headers[FIRST_MESSAGE_HEADER];
-          if (typeof firstMessage === 'string')
-            webSocket.emit('message', Buffer.from(firstMessage, 'base64'), true);
-        });
-      });
+      server.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) =>
+        handshakes.handleOwn({ request, socket, head }, findSeat?.(request.socket)),
+      );
       await listenOn(server, host, port);
       // The server keeps listening after such an error. Without a listener, it would end the process.
       server.on('error', (error) =>
@@ -179,9 +109,13 @@ export function webSocketListener(options: WebSocketListenerOptions): Listener {
       );
       const bound = server.address();
       const actualPort = typeof bound === 'object' && bound ? bound.port : port;
+      listening = handshakes;
       return {
         address: formatAddress({ host, port: actualPort }),
-        close: () => closeServer(server, options.tls),
+        async close(): Promise<void> {
+          listening = undefined;
+          await Promise.all([closeServer(server, options.tls), handshakes.whenHandedOverClosed()]);
+        },
       };
     },
   };
@@ -213,24 +147,25 @@ function getCertificate(socket: Socket): ClientCertificate | undefined {
   return certificates.get(socket);
 }
 
-/** Whether the network cannot read the connection. */
-function isPrivate(socket: Socket): boolean {
-  return 'encrypted' in socket || isLoopback(socket.remoteAddress?.replace(/^::ffff:/, '') ?? '');
-}
-
 /** Seats each socket before its first byte. The result also finds the seat by the TLS socket above it. */
 function seatSockets(server: Server, seats: Seats): (socket: Socket) => Seat | undefined {
   const byKey = new Map<string, Seat>();
   server.on('connection', (socket: Socket) => {
     const key = getSocketKey(socket);
-    const seat = seats.take(getRemoteAddress({ socket }), () => socket.destroy(), estimateFreeDescriptors);
+    const seat = takeSeat(seats, socket);
     byKey.set(key, seat);
     socket.once('close', () => {
-      seats.leave(seat);
       if (byKey.get(key) === seat) byKey.delete(key);
     });
   });
   return (socket) => byKey.get(getSocketKey(socket));
+}
+
+/** Seats a socket until it closes. */
+function takeSeat(seats: Seats, socket: Socket): Seat {
+  const seat = seats.take(getRemoteAddress({ socket }), () => socket.destroy(), estimateFreeDescriptors);
+  socket.once('close', () => seats.leave(seat));
+  return seat;
 }
 
 function createHttpServer(limits: RpcLimits, readsBodies: boolean): Server {
@@ -262,18 +197,6 @@ function routeRequest(
     parsed.seat = seat;
     serveNode(api.handle, parsed, response);
   }
-}
-
-function rejectUpgrade(socket: Duplex, status: number, message: string): void {
-  const lines = [
-    `HTTP/1.1 ${status} ${STATUS_CODES[status]}`,
-    'Connection: close',
-    'Content-Type: text/plain; charset=utf-8',
-    `Content-Length: ${Buffer.byteLength(message)}`,
-    '',
-    message,
-  ];
-  socket.end(lines.join('\r\n'), () => socket.destroy());
 }
 
 const WORKERS_SHARE_PORT =
@@ -309,77 +232,6 @@ function closeServer(server: Server, tls: ServerTls | undefined): Promise<void> 
     server.closeAllConnections();
     tls?.close();
   });
-}
-
-/** Passes a WebSocket's events on. Errors close this connection and affect nothing else. */
-function adopt(
-  webSocket: WebSocket,
-  remoteAddress: string,
-  accept: Accept,
-  { logger, refusals }: WebSocketListenerOptions,
-): void {
-  const fail = (thrown: unknown) => {
-    logger.log('error', `a connection failed: ${getErrorMessage(thrown)}`, { thrown, remoteAddress });
-    webSocket.close(CloseCode.internalError, 'internal error');
-  };
-  let events: ConnectionEvents;
-  // After an error, `ws` closes the connection itself with the appropriate code.
-  webSocket.on('error', (error) => refusals && logRefusal(refusals, error.message, remoteAddress));
-  try {
-    events = accept(new AcceptedWebSocket(webSocket, remoteAddress, () => events.drained()));
-  } catch (thrown) {
-    return fail(thrown);
-  }
-  webSocket.on('message', (data: RawData, isBinary: boolean) => {
-    try {
-      if (isBinary && Buffer.isBuffer(data)) {
-        events.message(new Uint8Array(data.buffer, data.byteOffset, data.byteLength));
-      } else webSocket.close(CloseCode.unsupportedData, 'text messages are not supported');
-    } catch (thrown) {
-      fail(thrown);
-    }
-  });
-  webSocket.on('close', (code, reason) => events.closed(code, reason.toString()));
-}
-
-class AcceptedWebSocket implements AcceptedConnection {
-  readonly buffers = buffers;
-  readonly remoteAddress: string;
-  readonly #webSocket: WebSocket;
-  readonly #onDrained: () => void;
-
-  constructor(webSocket: WebSocket, remoteAddress: string, onDrained: () => void) {
-    this.#webSocket = webSocket;
-    this.remoteAddress = remoteAddress;
-    this.#onDrained = onDrained;
-  }
-
-  get bufferedBytes(): number {
-    return this.#webSocket.bufferedAmount;
-  }
-
-  send(message: Uint8Array, onWritten?: () => void): void {
-    this.#webSocket.send(message, () => {
-      onWritten?.();
-      this.#onDrained();
-    });
-  }
-
-  close(code: number, reason: string): void {
-    this.#webSocket.close(code, truncateCloseReason(reason));
-  }
-
-  pause(): void {
-    this.#webSocket.pause();
-  }
-
-  resume(): void {
-    this.#webSocket.resume();
-  }
-
-  abort(): void {
-    this.#webSocket.terminate();
-  }
 }
 
 /**
