@@ -139,8 +139,7 @@ it('the React starter compiles, passes its tests, and admits only the holder of 
   );
 
   expect((await fetch(`${url}/api/token`, { method: 'POST' })).status).toBe(401);
-  // Node.js hands the proxy no socket for an upgrade with a body, so that ends without a response.
-  expect(await sendMalformedUpgrade(url, '/metrics')).toBe('');
+  expect(await sendMalformedUpgrade(url, '/metrics')).toMatch(/^HTTP\/1.1 400 .*Sec-WebSocket-Key header$/s);
   expect((await fetch(`${url}/readyz`)).status).toBe(200);
 }, 300_000);
 
@@ -220,7 +219,7 @@ async function findVisitorAddress(url: string, localAddress: string, forwardedFo
   return /decoraft:visitor:([\d.]+)/.exec(String(refusal))![1]!;
 }
 
-/** The proxy turns an upgrade with a body into a plain request. Returns the response. */
+/** Requests an upgrade with a body, which a proxy would turn into a plain request. Returns the response. */
 function sendMalformedUpgrade(url: string, path: string): Promise<string> {
   const { hostname, port } = new URL(url);
   const socket = createConnection(Number(port), hostname);

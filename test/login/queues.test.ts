@@ -128,6 +128,7 @@ it('refuses a missing, forged or ended login, and reads the store only for the l
   onTestFinished(() => findOne.mockRestore());
   const forged = { cookie: ended.cookie.replace('session_token=', '$&x') };
   for (const headers of [{}, forged, ended, ended]) expect(await send('cleo', headers)).toBe(401);
-  expect(findOne).toHaveBeenCalledOnce();
+  // The nearest node and then the leader are read, for the first of the two ended requests.
+  expect(findOne).toHaveBeenCalledTimes(2);
   expect(started).toEqual([]);
 });

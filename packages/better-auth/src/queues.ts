@@ -10,6 +10,7 @@ import { parseCookies } from 'better-auth/cookies';
 import { fromNodeHeaders } from 'better-auth/node';
 import { createHmac, timingSafeEqual } from 'node:crypto';
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import { withoutRound } from './adapter/login-reads.js';
 import { FairQueue } from './fair-queue.js';
 import { HashingPace, measureHashing } from './hashing-pace.js';
 import { type AuthContext, findSessionUser } from './sessions.js';
@@ -61,10 +62,10 @@ export function queueByUser<Request extends IncomingMessage, Response extends Se
   handler: Handler<Request, Response>,
 ): Handler<Request, Response> {
   const queue = new FairQueue(CONCURRENT_USERS);
-  const findUser = createUserFinder(auth);
+  const findCachedUser = createUserFinder(auth);
   return async (request, response) => {
     const token = await readSessionToken(auth, request);
-    const user = token && (await findUser(token));
+    const user = token && (await findCachedUser(token));
     if (!user) refuse(response, 401, 'Please log in.');
     else if (!(await queue.run(user, () => handler(request, response)))) refuseAsBusy(response);
   };
@@ -94,11 +95,17 @@ function createUserFinder(auth: AuthContext): (token: string) => Promise<string 
     }
     const known = users.get(token);
     if (known) return known;
-    const user = findSessionUser(auth, 'token', token);
+    const user = findUser(auth, token);
     users.set(token, user);
     user.catch(() => users.delete(token));
     return user;
   };
+}
+
+/** A session that the nearest node lacks may be new, so only a linearizable read may refuse its cookie. */
+async function findUser(auth: AuthContext, token: string): Promise<string | undefined> {
+  const find = (): Promise<string | undefined> => findSessionUser(auth, 'token', token);
+  return (await withoutRound(find)) ?? find();
 }
 
 function refuseAsBusy(response: ServerResponse): void {

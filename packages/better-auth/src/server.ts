@@ -8,6 +8,7 @@
  *   the part that passwords take.
  * - `tokens.ts` connects the sessions of Better Auth with the tokens of the cluster, and `logouts.ts` revokes those.
  *   `machines.ts` makes each node follow the logouts.
+ * - `express.ts`, an entry point of its own, builds a web server from the queues and the tokens.
  *
  * @module
  */

@@ -2,27 +2,36 @@
 import type { BetterAuthOptions } from 'better-auth';
 import { DecoraftError } from 'decoraft/client';
 import { createToken, type TokenOptions } from 'decoraft/server';
+import { withOneRound } from './adapter/login-reads.js';
 import { type AuthContext, findSessionUser } from './sessions.js';
 import { TOKEN_TTL_MS } from './store/limits.js';
 
 /** The ID of a token is this prefix and the ID of its session. */
 export const TOKEN_PREFIX = 'better-auth:';
 
-interface Login {
+export interface Login {
   readonly session: { readonly id: string; readonly expiresAt: Date };
   readonly user: { readonly id: string };
 }
 
 /** The parts of the result of `betterAuth()` that a token needs. */
-interface Auth<Found extends Login> extends AuthContext {
+export interface Auth<Found extends Login> extends AuthContext {
   readonly $Infer: { readonly Session: Found };
   readonly options: object;
   readonly api: {
     getSession(request: {
       headers: Headers;
-      query: { disableCookieCache: true; disableRefresh: true };
-    }): Promise<NoInfer<Found> | null>;
+      query: { disableCookieCache: true; disableRefresh: boolean };
+      returnHeaders: true;
+    }): Promise<{ readonly headers: Headers; readonly response: NoInfer<Found> | null }>;
   };
+}
+
+interface CheckedCookie<Found extends Login> {
+  /** The values for the header `Set-Cookie` of the response. */
+  readonly cookies: string[];
+  /** `undefined` if no user is logged in. */
+  readonly login: { readonly user: Found['user']; readonly token: string } | undefined;
 }
 
 /** Options of {@link createLoginToken}. */
@@ -43,19 +52,48 @@ export interface LoginTokenOptions<Found> extends Pick<TokenOptions, 'secret'> {
  */
 export async function createLoginToken<Found extends Login>(
   auth: Auth<Found>,
-  { getRoles, headers, secret }: LoginTokenOptions<Found>,
+  options: LoginTokenOptions<Found>,
 ): Promise<string | undefined> {
+  // A refresh would extend the session, but not the browser's cookie.
+  return (await checkCookie(auth, options, { disableRefresh: true })).login?.token;
+}
+
+/** Like {@link createLoginToken}, but also returns the user, and extends her login if that is due. */
+export function resumeLogin<Found extends Login>(
+  auth: Auth<Found>,
+  options: LoginTokenOptions<Found>,
+): Promise<CheckedCookie<Found>> {
+  return checkCookie(auth, options, { disableRefresh: false });
+}
+
+async function checkCookie<Found extends Login>(
+  auth: Auth<Found>,
+  options: LoginTokenOptions<Found>,
+  { disableRefresh }: { readonly disableRefresh: boolean },
+): Promise<CheckedCookie<Found>> {
   if ((auth.options as BetterAuthOptions).secondaryStorage)
     throw new DecoraftError(
       'InvalidArgument',
       'Better Auth keeps its sessions in `secondaryStorage`, where the nodes cannot see a logout; remove that option',
     );
-  // A cached cookie outlives its session. A refresh would extend the session, but not the browser's cookie.
-  const login = await auth.api.getSession({
-    headers,
-    query: { disableCookieCache: true, disableRefresh: true },
+  return withOneRound(async () => {
+    // A cached cookie outlives its session.
+    const query = { disableCookieCache: true, disableRefresh } as const;
+    const { headers, response: found } = await auth.api.getSession({
+      headers: options.headers,
+      query,
+      returnHeaders: true,
+    });
+    const token = found && (await signToken(auth, found, options));
+    return { cookies: headers.getSetCookie(), login: token ? { user: found.user, token } : undefined };
   });
-  if (!login) return undefined;
+}
+
+async function signToken<Found extends Login>(
+  auth: AuthContext,
+  login: Found,
+  { getRoles, secret }: LoginTokenOptions<Found>,
+): Promise<string | undefined> {
   const { session, user } = login;
   // The nodes only learn of the end of a session that is stored.
   if ((await findSessionUser(auth, 'id', session.id)) !== user.id) return undefined;

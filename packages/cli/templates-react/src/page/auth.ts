@@ -2,18 +2,8 @@ import { type BetterFetchError, createAuthClient } from 'better-auth/client';
 import { organizationClient } from 'better-auth/client/plugins';
 import type { DecoraftError } from 'decoraft/client';
 
-/** Calls the routes that `src/server/web.ts` opens. Better Auth calls a team an organization. */
+/** Calls the open routes: see `src/server/web.ts`. Better Auth calls a team an organization. */
 export const auth = createAuthClient({ plugins: [organizationClient()], fetchOptions: { throw: true } });
-
-/** Returns `undefined` if no user is logged in. */
-export async function fetchUser() {
-  try {
-    return (await auth.getSession())?.user;
-  } catch (error) {
-    if ((error as BetterFetchError).status === 401) return undefined;
-    throw error;
-  }
-}
 
 export interface InvitationLink {
   id: string;
@@ -42,10 +32,28 @@ export function getMessage({ cause, plainMessage }: DecoraftError): string {
   return response.error?.message ?? 'The server has not confirmed the request. Please try again.';
 }
 
+interface Login {
+  user: { id: string; name: string; email: string };
+  token: string;
+}
+
+/** Returns the user, and the option `token` of `connect`; `undefined` if no user is logged in. */
+export async function fetchLogin() {
+  const login = (await (await sendCookie('/api/login'))?.json()) as Login | undefined;
+  if (!login) return undefined;
+  const unusedTokens = [login.token];
+  return { user: login.user, token: () => unusedTokens.pop() ?? fetchToken() };
+}
+
 /** Exchanges the cookie of the login for a token, which the nodes accept. */
 export async function fetchToken(): Promise<string | undefined> {
-  const response = await fetch('/api/token', { method: 'POST' });
+  return (await sendCookie('/api/token'))?.text();
+}
+
+/** Returns `undefined` if no user is logged in. */
+async function sendCookie(path: string): Promise<Response | undefined> {
+  const response = await fetch(path, { method: 'POST' });
   if (response.status === 401) return undefined;
-  if (!response.ok) throw new Error(`no token: HTTP ${response.status}`);
-  return response.text();
+  if (!response.ok) throw new Error(`${path}: HTTP ${response.status}`);
+  return response;
 }

@@ -4,7 +4,7 @@ import { StrictMode } from 'react';
 import { createRoot } from 'react-dom/client';
 import { createAppClient } from '../generated/client.js';
 import { App } from './app.js';
-import { fetchInvitation, fetchToken, fetchUser, isResetLinkValid } from './auth.js';
+import { fetchInvitation, fetchLogin, fetchToken, isResetLinkValid } from './auth.js';
 import { Invitation } from './invitation.js';
 import { Login } from './login.js';
 import { PublicTasks } from './public.js';
@@ -25,14 +25,14 @@ async function openPage() {
     const cluster = await connect([address], { token: fetchToken, allowVisitor: true });
     return <PublicTasks app={createAppClient(cluster)} teamId={teamId} />;
   }
-  const user = await fetchUser();
+  const login = await fetchLogin();
   const invitationId = new URLSearchParams(location.search).get('invitation');
-  if (invitationId) return <Invitation invitation={await fetchInvitation(invitationId)} user={user} />;
-  if (!user) return <Login />;
-  const cluster = await connect([address], { token: fetchToken });
+  if (invitationId) return <Invitation invitation={await fetchInvitation(invitationId)} user={login?.user} />;
+  if (!login) return <Login />;
+  const cluster = await connect([address], { token: login.token });
   // The login has ended or changed, perhaps in another tab. The hooks first drop the edits of a former user.
   cluster.on('reset', ({ reason }) => reason !== 'loggedIn' && setTimeout(() => location.reload()));
-  return <App app={createAppClient(cluster)} user={user} />;
+  return <App app={createAppClient(cluster)} user={login.user} />;
 }
 
 async function start() {

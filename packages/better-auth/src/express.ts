@@ -1,0 +1,152 @@
+/**
+ * `@decoraft/better-auth/express`: the web server of a page with a login. It needs Express 5.
+ *
+ * @module
+ */
+import type { BetterAuthOptions } from 'better-auth';
+import { fromNodeHeaders, toNodeHandler } from 'better-auth/node';
+import { DecoraftError } from 'decoraft/client';
+import type { DecoraftNode } from 'decoraft/server';
+import express, { type NextFunction, type Request, type RequestHandler, type Response } from 'express';
+import { once } from 'node:events';
+import { createServer, type Server } from 'node:http';
+import { queueByAddress, queueByUser } from './queues.js';
+import { type Auth, createLoginToken, type Login, type LoginTokenOptions, resumeLogin } from './tokens.js';
+
+/** The routes of Better Auth that need no login, or check a password. */
+const VISITOR_ROUTES = ['sign-up/email', 'sign-in/email', 'request-password-reset', 'reset-password'];
+
+/**
+ * Unless addresses are verified, a user can sign up with that of another person. Only the random ID of an invitation
+ * then proves that she was invited. So no route that shows such an ID, such as `list-user-invitations`, may be here.
+ */
+const USER_ROUTES = [
+  'get-session',
+  'sign-out',
+  'organization/create',
+  'organization/invite-member',
+  'organization/accept-invitation',
+  'organization/remove-member',
+  'organization/update-member-role',
+];
+
+/** A wildcard would also open the routes that a later version of Better Auth adds. */
+const ROUTE = /^(?!api\/auth\/)[\w.-]+(\/:?[\w.-]+)*$/;
+
+/** Options of {@link startWebServer}. */
+export interface WebServerOptions<Found extends Login> extends Omit<LoginTokenOptions<Found>, 'headers'> {
+  /** The result of `betterAuth()`, with `decoraftAdapter` as its database, and the page's origin as its `baseURL`. */
+  readonly auth: Auth<Found> & {
+    readonly handler: (request: globalThis.Request) => Promise<globalThis.Response>;
+  };
+  /** Takes all WebSockets. Its option `origins` must have the page's origin. */
+  readonly node: DecoraftNode;
+  /** Reachable from other computers only with `NODE_ENV=production`. */
+  readonly port: number;
+  /** Receives all other requests: the page, and your own routes. */
+  readonly routes: RequestHandler;
+  /** The addresses or networks of the proxies whose header `X-Forwarded-For` counts; none by default. */
+  readonly trustedProxies?: readonly string[];
+  /** Further routes of Better Auth that need a login, such as `organization/leave`. */
+  readonly userRoutes?: readonly string[];
+  /** Further routes of Better Auth that need no login, or check a password, such as `callback/:id`. */
+  readonly visitorRoutes?: readonly string[];
+}
+
+/**
+ * Serves all that a browser needs on one port, without TLS: the login below `/api`, WebSockets to the node, `/readyz`,
+ * and your `routes`.
+ *
+ * `POST /api/login` responds with `{ user, token }` for the cookie of a login, and extends that login. `POST /api/token`
+ * responds with only a token. Of Better Auth's routes, only those for passwords, sessions and members are open, with
+ * fair queues and bodies of up to 4 kB.
+ *
+ * @throws DecoraftError `InvalidArgument` for an invalid route or `baseURL`. Also throws if the port is in use.
+ */
+export async function startWebServer<Found extends Login>(options: WebServerOptions<Found>): Promise<Server> {
+  const { node, port, routes, trustedProxies = [] } = options;
+  const app = express();
+  app.set('trust proxy', trustedProxies);
+  app.use('/api', createLoginApi(options));
+  // A proxy then avoids a node that is cut off from the others.
+  app.get('/readyz', async (_request, response) => {
+    const problems = await node.monitor.checkReadiness();
+    response.sendStatus(problems.length === 0 ? 200 : 503);
+  });
+  app.use(routes);
+  app.use(handleError);
+
+  // A proxy reuses an idle connection for up to ten minutes, and its request would fail if that closed earlier.
+  const server = createServer({ keepAliveTimeout: 620_000, maxHeaderSize: 8_192 }, app);
+  // The node needs file descriptors too.
+  server.maxConnections = 20_000;
+  server.on('upgrade', (request, socket, head) => node.server.upgrade(request, socket, head));
+  server.listen(port, process.env['NODE_ENV'] === 'production' ? undefined : '127.0.0.1');
+  await once(server, 'listening');
+  return server;
+}
+
+function createLoginApi<Found extends Login>(options: WebServerOptions<Found>): express.Router {
+  const { auth, userRoutes = [], visitorRoutes = [] } = options;
+  const api = express.Router();
+  const { host, protocol } = getBaseUrl(auth.options);
+  // Better Auth takes the caller's address and the route from these headers, so no caller may choose them.
+  api.use((request, _response, next) => {
+    const trusted = { host, 'x-forwarded-proto': protocol.slice(0, -1), 'x-forwarded-for': request.ip };
+    Object.assign(request.headers, trusted);
+    next();
+  });
+
+  // Better Auth would read a body of any size, and store a name of any length.
+  const readBody = express.text({ type: () => true, limit: '4kb' });
+  const open = (paths: string[], handle: RequestHandler): void => {
+    api.get(paths, handle).post(paths, readBody, handle);
+  };
+  const handleAuth = toNodeHandler(auth);
+  // Each of these has a queue of its own, so a flood of sign-ups does not delay the logins.
+  for (const path of toPaths('visitorRoutes', [...VISITOR_ROUTES, ...visitorRoutes]))
+    open([path], queueByAddress(auth, handleAuth));
+  open(toPaths('userRoutes', [...USER_ROUTES, ...userRoutes]), queueByUser(auth, handleAuth));
+
+  async function sendLogin(request: Request, response: Response): Promise<void> {
+    const { cookies, login } = await resumeLogin(auth, {
+      ...options,
+      headers: fromNodeHeaders(request.headers),
+    });
+    response.append('set-cookie', cookies);
+    if (login) response.json(login);
+    else response.sendStatus(401);
+  }
+  async function sendToken(request: Request, response: Response): Promise<void> {
+    const token = await createLoginToken(auth, { ...options, headers: fromNodeHeaders(request.headers) });
+    if (token) response.type('text').send(token);
+    else response.sendStatus(401);
+  }
+  return api.post('/login', queueByUser(auth, sendLogin)).post('/token', queueByUser(auth, sendToken));
+}
+
+function getBaseUrl({ baseURL }: BetterAuthOptions): URL {
+  const url = typeof baseURL === 'string' ? URL.parse(baseURL) : null;
+  if (url?.host) return url;
+  const message = `startWebServer: the baseURL of Better Auth is ${JSON.stringify(baseURL)}; set it to the page's origin, such as https://app.example.org`;
+  throw new DecoraftError('InvalidArgument', message);
+}
+
+function toPaths(option: string, routes: readonly string[]): string[] {
+  const invalid = routes.find((route) => !ROUTE.test(route));
+  if (invalid === undefined) return routes.map((route) => `/auth/${route}`);
+  const message = `startWebServer: ${option} has ${JSON.stringify(invalid)}; name one route of Better Auth without /api/auth/, such as 'organization/leave'`;
+  throw new DecoraftError('InvalidArgument', message);
+}
+
+/** Express would also log each malformed request, with which any visitor could fill the disk. */
+function handleError(
+  error: { readonly statusCode?: number },
+  _request: Request,
+  response: Response,
+  next: NextFunction,
+): void {
+  if (error.statusCode && error.statusCode < 500 && !response.headersSent)
+    response.sendStatus(error.statusCode);
+  else next(error);
+}

@@ -1,0 +1,155 @@
+import { startWebServer } from '@decoraft/better-auth/express';
+import { authMachines, createLoginToken } from '@decoraft/better-auth/server';
+import type { BetterAuthPlugin } from 'better-auth';
+import { createAuthMiddleware } from 'better-auth/api';
+import type { Interceptor } from 'decoraft/client';
+import { decodeJwt } from 'jose';
+import type { AddressInfo } from 'node:net';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { FaultyLinks } from '../support/faulty-links.js';
+import { VirtualCluster } from '../support/virtual-cluster.js';
+import { SecureCluster } from '../toolkit/rpc/security/secure-cluster.js';
+import { createAuth, createAuthMachines, signUp } from './support.js';
+
+const cluster = new SecureCluster();
+const { secret } = cluster;
+beforeAll(() => cluster.startAll({ machines: authMachines }, ['a']));
+afterAll(() => cluster.close());
+
+type Options = Partial<Parameters<typeof startWebServer>[0]>;
+
+/** `calls` lists the calls of the login: a command by its name, and a search by its model and consistency. */
+async function serve(options: Options = {}, plugin?: BetterAuthPlugin) {
+  const calls: string[] = [];
+  const record: Interceptor = (next) => (request) => {
+    const { args, method, options: callOptions } = request;
+    calls.push(method === 'find' ? `${Object(args[0]).model} ${callOptions.consistency}` : method);
+    return next(request);
+  };
+  const auth = createAuth((await cluster.connect({ secret, interceptors: [record] })).client, { plugin });
+  const node = cluster.nodes.get('a')!;
+  const server = await startWebServer({
+    auth,
+    node,
+    secret,
+    port: 0,
+    routes: (_request, response) => response.sendStatus(404),
+    ...options,
+  });
+  onTestFinished(() => void server.close().closeAllConnections());
+  const host = `127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const send = (path: string, headers = new Headers(), method = 'POST') =>
+    fetch(`http://${host}${path}`, { method, headers });
+  return { auth, calls, host, send };
+}
+
+describe('the start of a page', () => {
+  it('is one request with one linearizable read, and its token opens a WebSocket on the same port', async () => {
+    const { auth, calls, host, send } = await serve();
+    const ada = await signUp(auth, 'ada');
+    calls.length = 0;
+    const { token, user } = (await (await send('/api/login', ada.headers)).json()) as {
+      token: string;
+      user: object;
+    };
+    expect(user).toMatchObject({ id: ada.id, name: 'ada' });
+    expect(calls).toEqual(['session session', 'session linearizable', 'user session', 'session session']);
+    const { client } = await cluster.connect({ token }, [`ws://${host}/db`]);
+    expect(client.status).toBe('connected');
+  });
+
+  it('extends a login that is due, together with its cookie', async () => {
+    const { auth, send } = await serve();
+    const { headers, sessionToken } = await signUp(auth, 'grace');
+    const { internalAdapter } = await auth.$context;
+    const expiresAt = new Date(Date.now() + 3_600_000);
+    await internalAdapter.updateSession(sessionToken, { expiresAt });
+    const readExpiry = async () => (await internalAdapter.findSession(sessionToken))!.session.expiresAt;
+
+    expect((await send('/api/token', headers)).headers.getSetCookie()).toEqual([]);
+    expect(await readExpiry()).toEqual(expiresAt);
+    const cookies = (await send('/api/login', headers)).headers.getSetCookie();
+    expect(cookies).toContainEqual(expect.stringMatching(/session_token=.*Max-Age=604800/));
+    expect(Number(await readExpiry())).toBeGreaterThan(Number(expiresAt));
+  });
+
+  it('is refused without a cookie, and after a logout whose cookie cache is still valid', async () => {
+    const { auth, send } = await serve();
+    const { headers } = await signUp(auth, 'alan');
+    expect((await send('/api/login')).status).toBe(401);
+    expect((await send('/api/login', headers)).status).toBe(200);
+    await auth.api.signOut({ headers });
+    expect((await send('/api/login', headers)).status).toBe(401);
+  });
+
+  it('lowers no read of another model, and none that a hook leaves running', async () => {
+    const released = Promise.withResolvers<void>();
+    let leftRunning: Promise<unknown> | undefined;
+    const handler = createAuthMiddleware(async ({ context: { adapter } }) => {
+      await adapter.findMany({ model: 'member' });
+      leftRunning = released.promise.then(() => adapter.findMany({ model: 'user' }));
+    });
+    const after = [{ matcher: ({ path }: { path?: string }) => path === '/get-session', handler }];
+    const { auth, calls, send } = await serve({}, { id: 'reader', hooks: { after } });
+    await send('/api/login', (await signUp(auth, 'edsger')).headers);
+    released.resolve();
+    await leftRunning;
+    expect(calls.slice(-3)).toEqual(['member linearizable', 'session session', 'user linearizable']);
+  });
+});
+
+it('a token from a node that lags has no removed role', async () => {
+  const lateLinks: FaultyLinks[] = [];
+  const nodes: VirtualCluster = new VirtualCluster(
+    {},
+    {
+      machines: createAuthMachines,
+      dialer(_id, network) {
+        const links = new FaultyLinks(network, nodes.clock);
+        lateLinks.push(links);
+        return {
+          dial: (address, ...rest) =>
+            (address === nodes.address('c') ? links : network).dial(address, ...rest),
+        };
+      },
+    },
+  );
+  onTestFinished(() => nodes.close());
+  for (const id of ['a', 'b', 'c']) await nodes.startNode(id);
+  await nodes.leadBy('a');
+  const first = createAuth(await nodes.connect({}, [nodes.address('a')]));
+  const late = createAuth(await nodes.connect({}, [nodes.address('c')]));
+  const { headers, id } = await nodes.during(signUp(first, 'ada'));
+  for (const links of lateLinks) links.latencyMs = 100;
+
+  const { internalAdapter } = await first.$context;
+  for (const role of ['admin', 'user', 'admin', 'user']) {
+    await nodes.during(internalAdapter.updateUser(id, { role }));
+    const creating = createLoginToken(late, { headers, secret, getRoles: ({ user }) => [user.role!] });
+    expect(decodeJwt((await nodes.during(creating))!)['roles']).toEqual([role]);
+  }
+});
+
+describe('the routes of Better Auth', () => {
+  it('are closed unless a list names them', async () => {
+    const closed = await serve();
+    const open = await serve({ userRoutes: ['list-sessions'], visitorRoutes: ['ok'] });
+    const { headers } = await signUp(closed.auth, 'barbara');
+    const getStatuses = ({ send }: typeof open, given?: Headers) =>
+      Promise.all(
+        ['list-sessions', 'ok'].map(async (route) => (await send(`/api/auth/${route}`, given, 'GET')).status),
+      );
+    expect(await getStatuses(closed, headers)).toEqual([404, 404]);
+    expect(await getStatuses(open, headers)).toEqual([200, 200]);
+    expect(await getStatuses(open)).toEqual([401, 200]);
+  });
+
+  it.each(['/sign-out', 'api/auth/sign-out', 'organization/*path', ''])(
+    'cannot be named %j',
+    async (route) => {
+      await expect(serve({ userRoutes: [route] })).rejects.toThrow(
+        `userRoutes has ${JSON.stringify(route)}; name one`,
+      );
+    },
+  );
+});
