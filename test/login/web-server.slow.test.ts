@@ -19,7 +19,7 @@ afterAll(() => cluster.close());
 type Options = Partial<Parameters<typeof startWebServer>[0]>;
 
 /** `calls` lists the calls of the login: a command by its name, and a search by its model and consistency. */
-async function serve(options: Options = {}, plugin?: BetterAuthPlugin) {
+async function serve(options: Options = {}, plugin: BetterAuthPlugin = { id: 'none' }) {
   const calls: string[] = [];
   const record: Interceptor = (next) => (request) => {
     const { args, method, options: callOptions } = request;

@@ -182,6 +182,7 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   'better-auth/node': ['better-auth'],
   'better-auth/plugins/organization': ['better-auth'],
   '@better-auth/core': ['better-auth'],
+  express: ['better-auth'],
   // Fastify reports the end of a handler there, and a node announces itself to `decoraft dev`.
   'node:diagnostics_channel': ['collections', 'node', 'cli'],
   'socket.io-adapter': ['collections'],
@@ -201,7 +202,7 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   tinyglobby: ['codegen'],
   'ts-morph': ['codegen'],
   valibot: ['base', 'codegen'],
-  // The login and the node only import its types.
+  // The login has the web server of a page. The node only imports types.
   'node:http': ['rpc', 'better-auth', 'node/program-requests.ts'],
   // `decoraft dev` sends lines to its nodes through a local socket. A signal closes the ports of the program.
   'node:net': ['rpc', 'cli', 'node/program-requests.ts'],
@@ -218,11 +219,11 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   // A server derives its limit for the arguments of users from that of the heap.
   'node:v8': ['heap', 'sandbox', 'server', 'monitoring', 'codegen'],
   'node:vm': ['sandbox', 'server', 'node'],
-  // The login finds the queue whose request hashes a password.
+  // The login finds the queue whose request hashes a password, and the check that a read belongs to.
   'node:async_hooks': ['better-auth'],
   'node:inspector': ['sandbox'],
   'node:worker_threads': ['heap', 'sandbox', 'storage', 'cli'],
-  'node:events': ['storage'],
+  'node:events': ['storage', 'better-auth'],
   'fs-native-extensions': ['storage'],
   'node:dns/promises': ['server'],
   'node:os': ['cli', 'heap', 'storage', 'server', 'node'],
