@@ -75,6 +75,9 @@ it('the React starter compiles, passes its tests, and admits only the holder of 
   expect(await readLink()).toEqual({ id: alansId, email: 'alan@example.org', teamName: 'Red' });
   await ada('organization/remove-member', { organizationId, memberIdOrEmail: member.id });
   expect(await readLink()).toBeNull();
+  const unprintable = { toString: 1 };
+  expect(await (await alan('links/invitation', { id: unprintable })).json()).toBeNull();
+  expect(await (await alan('links/reset', { token: unprintable })).json()).toEqual({ isValid: false });
   expect((await alan('organization/accept-invitation', { invitationId: alansId })).status).toBe(400);
 
   for (const findAddress of [findLoginAddress, findVisitorAddress]) {

@@ -1,9 +1,11 @@
 import { startWebServer } from '@decoraft/better-auth/express';
 import { authMachines, createLoginToken } from '@decoraft/better-auth/server';
-import type { BetterAuthPlugin } from 'better-auth';
+import { betterAuth, type BetterAuthOptions, type BetterAuthPlugin } from 'better-auth';
 import { createAuthMiddleware } from 'better-auth/api';
-import type { Interceptor } from 'decoraft/client';
+import { DecoraftError, type Interceptor } from 'decoraft/client';
 import { decodeJwt } from 'jose';
+import { once } from 'node:events';
+import { get } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { FaultyLinks } from '../support/faulty-links.js';
@@ -21,7 +23,9 @@ type Options = Partial<Parameters<typeof startWebServer>[0]>;
 /** `calls` lists the calls of the login: a command by its name, and a search by its model and consistency. */
 async function serve(options: Options = {}, plugin: BetterAuthPlugin = { id: 'none' }) {
   const calls: string[] = [];
+  const outage = { isOn: false };
   const record: Interceptor = (next) => (request) => {
+    if (outage.isOn) return Promise.reject(new DecoraftError('Unavailable', 'no majority'));
     const { args, method, options: callOptions } = request;
     calls.push(method === 'find' ? `${Object(args[0]).model} ${callOptions.consistency}` : method);
     return next(request);
@@ -40,7 +44,7 @@ async function serve(options: Options = {}, plugin: BetterAuthPlugin = { id: 'no
   const host = `127.0.0.1:${(server.address() as AddressInfo).port}`;
   const send = (path: string, headers = new Headers(), method = 'POST') =>
     fetch(`http://${host}${path}`, { method, headers });
-  return { auth, calls, host, send };
+  return { auth, calls, host, outage, send };
 }
 
 describe('the start of a page', () => {
@@ -80,6 +84,14 @@ describe('the start of a page', () => {
     expect((await send('/api/login', headers)).status).toBe(200);
     await auth.api.signOut({ headers });
     expect((await send('/api/login', headers)).status).toBe(401);
+  });
+
+  it('gets 503 during an outage, whether or not the server knows the cookie', async () => {
+    const { auth, outage, send } = await serve();
+    const [known, unknown] = [await signUp(auth, 'donald'), await signUp(auth, 'leslie')];
+    await send('/api/login', known.headers);
+    outage.isOn = true;
+    for (const { headers } of [known, unknown]) expect((await send('/api/login', headers)).status).toBe(503);
   });
 
   it('lowers no read of another model, and none that a hook leaves running', async () => {
@@ -130,6 +142,13 @@ it('a token from a node that lags has no removed role', async () => {
   }
 });
 
+it('responds to a request that offers HTTP/2', async () => {
+  const { host } = await serve();
+  const headers = { connection: 'upgrade', upgrade: 'h2c' };
+  const [response] = await once(get(`http://${host}/api/auth/get-session`, { headers }), 'response');
+  expect(response.resume().statusCode).toBe(401);
+});
+
 describe('the routes of Better Auth', () => {
   it('are closed unless a list names them', async () => {
     const closed = await serve();
@@ -143,13 +162,27 @@ describe('the routes of Better Auth', () => {
     expect(await getStatuses(open, headers)).toEqual([200, 200]);
     expect(await getStatuses(open)).toEqual([401, 200]);
   });
+});
 
-  it.each(['/sign-out', 'api/auth/sign-out', 'organization/*path', ''])(
-    'cannot be named %j',
-    async (route) => {
-      await expect(serve({ userRoutes: [route] })).rejects.toThrow(
-        `userRoutes has ${JSON.stringify(route)}; name one`,
-      );
-    },
-  );
+describe('the start is refused, with the value and a remedy,', () => {
+  it.each<[object, string]>([
+    [{ userRoutes: ['/sign-out'] }, 'userRoutes has "/sign-out"; name a route'],
+    [{ userRoutes: ['organization/leav'] }, 'userRoutes has "organization/leav"; name a route'],
+    [{ visitorRoutes: ['organization/*path'] }, 'visitorRoutes has "organization/*path"; name a route'],
+    [{ userRoutes: 'update-user' }, 'userRoutes is "update-user"; pass an array'],
+    [{ trustedProxies: ['10.0.0.0/8', 'nginx'] }, 'trustedProxies has "nginx"; write it like'],
+    [{ node: undefined }, 'the option node is missing'],
+    [{ secret: 'short' }, 'at least 32 bytes'],
+  ])('for the option %j', async (options, message) => {
+    await expect(serve(options)).rejects.toThrow(message);
+  });
+
+  it.each<[BetterAuthOptions, string]>([
+    [{ disabledPaths: ['sign-up/email'] }, 'disabledPaths has "sign-up/email"; begin it with a slash'],
+    [{ basePath: '/auth' }, 'the basePath of Better Auth is "/auth"'],
+    [{ baseURL: 'https://app.example.org/auth' }, "set it to the page's origin"],
+  ])('for the option %j of Better Auth', async (options, message) => {
+    const auth = betterAuth({ ...(await serve()).auth.options, ...options } as BetterAuthOptions);
+    await expect(serve({ auth })).rejects.toThrow(message);
+  });
 });

@@ -178,6 +178,7 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   'node:crypto': ['rpc', 'storage', 'backup', 'monitoring', 'collections', 'codegen', 'better-auth'],
   'better-auth': ['better-auth'],
   'better-auth/adapters': ['better-auth'],
+  'better-auth/api': ['better-auth'],
   'better-auth/cookies': ['better-auth'],
   'better-auth/node': ['better-auth'],
   'better-auth/plugins/organization': ['better-auth'],
@@ -205,7 +206,7 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   // The login has the web server of a page. The node only imports types.
   'node:http': ['rpc', 'better-auth', 'node/program-requests.ts'],
   // `decoraft dev` sends lines to its nodes through a local socket. A signal closes the ports of the program.
-  'node:net': ['rpc', 'cli', 'node/program-requests.ts'],
+  'node:net': ['rpc', 'cli', 'better-auth', 'node/program-requests.ts'],
   'node:readline': ['cli'],
   'node:cluster': ['rpc'],
   // The parser of CSV is a stream.

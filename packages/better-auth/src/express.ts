@@ -3,15 +3,17 @@
  *
  * @module
  */
-import type { BetterAuthOptions } from 'better-auth';
+import { isAPIError } from 'better-auth/api';
 import { fromNodeHeaders, toNodeHandler } from 'better-auth/node';
 import { DecoraftError } from 'decoraft/client';
-import type { DecoraftNode } from 'decoraft/server';
 import express, { type NextFunction, type Request, type RequestHandler, type Response } from 'express';
 import { once } from 'node:events';
-import { createServer, type Server } from 'node:http';
+import { createServer, type IncomingMessage, type Server } from 'node:http';
+import { checkWebServerOptions, getBaseUrl, type WebServerOptions } from './express-options.js';
 import { queueByAddress, queueByUser } from './queues.js';
-import { type Auth, createLoginToken, type Login, type LoginTokenOptions, resumeLogin } from './tokens.js';
+import { createLoginToken, type Login, resumeLogin } from './tokens.js';
+
+export type { WebServerOptions } from './express-options.js';
 
 /** The routes of Better Auth that need no login, or check a password. */
 const VISITOR_ROUTES = ['sign-up/email', 'sign-in/email', 'request-password-reset', 'reset-password'];
@@ -30,29 +32,6 @@ const USER_ROUTES = [
   'organization/update-member-role',
 ];
 
-/** A wildcard would also open the routes that a later version of Better Auth adds. */
-const ROUTE = /^(?!api\/auth\/)[\w.-]+(\/:?[\w.-]+)*$/;
-
-/** Options of {@link startWebServer}. */
-export interface WebServerOptions<Found extends Login> extends Omit<LoginTokenOptions<Found>, 'headers'> {
-  /** The result of `betterAuth()`, with `decoraftAdapter` as its database, and the page's origin as its `baseURL`. */
-  readonly auth: Auth<Found> & {
-    readonly handler: (request: globalThis.Request) => Promise<globalThis.Response>;
-  };
-  /** Takes all WebSockets. Its option `origins` must have the page's origin. */
-  readonly node: DecoraftNode;
-  /** Reachable from other computers only with `NODE_ENV=production`. */
-  readonly port: number;
-  /** Receives all other requests: the page, and your own routes. */
-  readonly routes: RequestHandler;
-  /** The addresses or networks of the proxies whose header `X-Forwarded-For` counts; none by default. */
-  readonly trustedProxies?: readonly string[];
-  /** Further routes of Better Auth that need a login, such as `organization/leave`. */
-  readonly userRoutes?: readonly string[];
-  /** Further routes of Better Auth that need no login, or check a password, such as `callback/:id`. */
-  readonly visitorRoutes?: readonly string[];
-}
-
 /**
  * Serves all that a browser needs on one port, without TLS: the login below `/api`, WebSockets to the node, `/readyz`,
  * and your `routes`.
@@ -61,13 +40,15 @@ export interface WebServerOptions<Found extends Login> extends Omit<LoginTokenOp
  * responds with only a token. Of Better Auth's routes, only those for passwords, sessions and members are open, with
  * fair queues and bodies of up to 4 kB.
  *
- * @throws DecoraftError `InvalidArgument` for an invalid route or `baseURL`. Also throws if the port is in use.
+ * @returns The server, which listens. A node that handles SIGTERM also finishes its requests.
+ * @throws DecoraftError `InvalidArgument` for an invalid option, also of Better Auth. Also throws if the port is in use.
  */
 export async function startWebServer<Found extends Login>(options: WebServerOptions<Found>): Promise<Server> {
+  await checkWebServerOptions(options);
   const { node, port, routes, trustedProxies = [] } = options;
   const app = express();
   app.set('trust proxy', trustedProxies);
-  app.use('/api', createLoginApi(options));
+  app.use('/api', createLoginApi(options), handleOutage);
   // A proxy then avoids a node that is cut off from the others.
   app.get('/readyz', async (_request, response) => {
     const problems = await node.monitor.checkReadiness();
@@ -77,7 +58,10 @@ export async function startWebServer<Found extends Login>(options: WebServerOpti
   app.use(handleError);
 
   // A proxy reuses an idle connection for up to ten minutes, and its request would fail if that closed earlier.
-  const server = createServer({ keepAliveTimeout: 620_000, maxHeaderSize: 8_192 }, app);
+  const server = createServer(
+    { keepAliveTimeout: 620_000, maxHeaderSize: 8_192, shouldUpgradeCallback },
+    app,
+  );
   // The node needs file descriptors too.
   server.maxConnections = 20_000;
   server.on('upgrade', (request, socket, head) => node.server.upgrade(request, socket, head));
@@ -104,9 +88,9 @@ function createLoginApi<Found extends Login>(options: WebServerOptions<Found>): 
   };
   const handleAuth = toNodeHandler(auth);
   // Each of these has a queue of its own, so a flood of sign-ups does not delay the logins.
-  for (const path of toPaths('visitorRoutes', [...VISITOR_ROUTES, ...visitorRoutes]))
+  for (const path of toPaths([...VISITOR_ROUTES, ...visitorRoutes]))
     open([path], queueByAddress(auth, handleAuth));
-  open(toPaths('userRoutes', [...USER_ROUTES, ...userRoutes]), queueByUser(auth, handleAuth));
+  open(toPaths([...USER_ROUTES, ...userRoutes]), queueByUser(auth, handleAuth));
 
   async function sendLogin(request: Request, response: Response): Promise<void> {
     const { cookies, login } = await resumeLogin(auth, {
@@ -125,18 +109,22 @@ function createLoginApi<Found extends Login>(options: WebServerOptions<Found>): 
   return api.post('/login', queueByUser(auth, sendLogin)).post('/token', queueByUser(auth, sendToken));
 }
 
-function getBaseUrl({ baseURL }: BetterAuthOptions): URL {
-  const url = typeof baseURL === 'string' ? URL.parse(baseURL) : null;
-  if (url?.host) return url;
-  const message = `startWebServer: the baseURL of Better Auth is ${JSON.stringify(baseURL)}; set it to the page's origin, such as https://app.example.org`;
-  throw new DecoraftError('InvalidArgument', message);
+const toPaths = (routes: readonly string[]): string[] => routes.map((route) => `/auth/${route}`);
+
+/** Some clients offer HTTP/2 as an upgrade with each ordinary request. */
+function shouldUpgradeCallback({ headers }: IncomingMessage): boolean {
+  return headers.upgrade?.toLowerCase() === 'websocket';
 }
 
-function toPaths(option: string, routes: readonly string[]): string[] {
-  const invalid = routes.find((route) => !ROUTE.test(route));
-  if (invalid === undefined) return routes.map((route) => `/auth/${route}`);
-  const message = `startWebServer: ${option} has ${JSON.stringify(invalid)}; name one route of Better Auth without /api/auth/, such as 'organization/leave'`;
-  throw new DecoraftError('InvalidArgument', message);
+/** The node logs an outage by itself, whereas Express would log a stack trace for each request. */
+function handleOutage(error: unknown, _request: Request, response: Response, next: NextFunction): void {
+  // Better Auth has passed the cause of its own error to its logger.
+  const isOutage =
+    error instanceof DecoraftError
+      ? error.nextStep === 'try later'
+      : isAPIError(error) && error.statusCode >= 500;
+  if (isOutage) response.sendStatus(503);
+  else next(error);
 }
 
 /** Express would also log each malformed request, with which any visitor could fill the disk. */

@@ -7,7 +7,7 @@ import { links } from './links.js';
 import type { Mailer } from './mail.js';
 import { checkResetRequest, sendResetLink } from './reset.js';
 
-/** All fields of a new user, as JSON. All sign-ups share one quota, which long names would fill. */
+/** All fields of a new user, or of a change, as JSON. All sign-ups share one quota, which long names would fill. */
 const MAX_USER_LENGTH = 600;
 
 interface Options {
@@ -47,7 +47,7 @@ export function createAuth(cluster: Cluster, { origin, cookieSecret, mailer }: O
         return request.path === '/request-password-reset' ? checkResetRequest(request, mailer) : undefined;
       }),
     },
-    databaseHooks: { user: { create: { before: checkLength } } },
+    databaseHooks: { user: { create: { before: checkLength }, update: { before: checkLength } } },
     rateLimit: {
       customRules: {
         '/sign-up/email': { window: 3_600, max: 30 },

@@ -1,6 +1,7 @@
 /** The mails that reset a password. No response may tell whether an address has an account. */
 import type { GenericEndpointContext } from 'better-auth';
 import { APIError } from 'better-auth/api';
+import { toText } from './links.js';
 import type { Mailer } from './mail.js';
 
 /** Any visitor can request a link, and must not flood a mailbox with that. Each link lasts for an hour. */
@@ -19,7 +20,7 @@ export async function checkResetRequest({ body, context }: GenericEndpointContex
       message: 'We cannot send mail now. Please try again later.',
     });
   });
-  const found = await context.internalAdapter.findUserByEmail(String(body?.email));
+  const found = await context.internalAdapter.findUserByEmail(toText(body?.email));
   const links = await context.adapter.findMany<{ isInDoubt?: boolean }>({
     model: 'verification',
     where: [

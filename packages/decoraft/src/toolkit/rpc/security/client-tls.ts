@@ -214,7 +214,7 @@ function explain(cause: Error & { readonly code?: string }, address: string): Er
   if (/WRONG_VERSION_NUMBER|PACKET_LENGTH_TOO_LONG/.test(code)) {
     return new DecoraftError(
       'Unauthenticated',
-      `${address} does not use TLS; start it with DECORAFT_SECRET, or connect without secret and token`,
+      `${address} does not use TLS; start it with DECORAFT_SECRET, or connect without secret and token; for a web server or proxy, use a URL with ws://`,
       { cause },
     );
   }
