@@ -23,7 +23,7 @@ export interface Auth<Found extends Login> extends AuthContext {
       headers: Headers;
       query: { disableCookieCache: true; disableRefresh: boolean };
       returnHeaders: true;
-    }): Promise<{ readonly headers: Headers; readonly response: NoInfer<Found> | null }>;
+    }): Promise<{ readonly headers?: Headers; readonly response: NoInfer<Found> | null }>;
   };
 }
 
@@ -85,7 +85,7 @@ async function checkCookie<Found extends Login>(
       returnHeaders: true,
     });
     const token = found && (await signToken(auth, found, options));
-    return { cookies: headers.getSetCookie(), login: token ? { user: found.user, token } : undefined };
+    return { cookies: headers?.getSetCookie() ?? [], login: token ? { user: found.user, token } : undefined };
   });
 }
 
