@@ -182,7 +182,7 @@ describe('the start is refused, with the value and a remedy,', () => {
     [{ basePath: '/auth' }, 'the basePath of Better Auth is "/auth"'],
     [{ baseURL: 'https://app.example.org/auth' }, "set it to the page's origin"],
   ])('for the option %j of Better Auth', async (options, message) => {
-    const auth = betterAuth({ ...(await serve()).auth.options, ...options } as BetterAuthOptions);
+    const auth = betterAuth({ ...(await serve()).auth.options, ...options });
     await expect(serve({ auth })).rejects.toThrow(message);
   });
 });

@@ -45,7 +45,6 @@ export async function checkWebServerOptions<Found extends Login>(
       "name a route of Better Auth or of your plug-ins, such as 'list-sessions' or 'callback/:id'";
     checkList(name, options[name], (route) => paths.has(`/${route}`), remedy);
   }
-  const isNetwork = (proxy: string): boolean => isIP(proxy.replace(/\/\d+$/, '')) !== 0;
   checkList('trustedProxies', options.trustedProxies, isNetwork, "write it like '10.0.0.9' or '10.0.0.0/8'");
 }
 
@@ -64,6 +63,8 @@ function checkAuthOptions({ basePath = BASE_PATH, disabledPaths }: BetterAuthOpt
   const remedy = "begin it with a slash, as in '/sign-up/email'";
   checkList("Better Auth's disabledPaths", disabledPaths, (path) => path.startsWith('/'), remedy);
 }
+
+const isNetwork = (proxy: string): boolean => isIP(proxy.replace(/\/\d+$/, '')) !== 0;
 
 function checkList(
   name: string,

@@ -37,7 +37,7 @@ const USER_ROUTES = [
  * and your `routes`.
  *
  * `POST /api/login` responds with `{ user, token }` for the cookie of a login, and extends that login. `POST /api/token`
- * responds with only a token. Of Better Auth's routes, only those for passwords, sessions and members are open, with
+ * responds with only a token. Only Better Auth's routes for passwords, sessions and members are open, with
  * fair queues and bodies of up to 4 kB.
  *
  * @returns The server, which listens. A node that handles SIGTERM also finishes its requests.

@@ -8,7 +8,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import type { Query } from '../store/records.js';
 
-/** Hooks of the application may read other models during a check. Those reads stay linearizable. */
+/** Hooks of the application may read other models during a check, and such a read stays linearizable. */
 const LOGIN_MODELS: ReadonlySet<string> = new Set(['session', 'user']);
 
 interface Check {

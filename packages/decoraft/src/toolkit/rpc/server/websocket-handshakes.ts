@@ -54,7 +54,7 @@ export class Handshakes {
   readonly #warnings: ThrottledLogger;
   readonly #accept: Accept;
   readonly #webSockets: WebSocketServer;
-  /** Has a promise for each open socket of another HTTP server, which resolves when that socket closes. */
+  /** One promise for each open socket of another HTTP server, which resolves when that socket closes. */
   readonly #handedOver = new Set<Promise<void>>();
 
   constructor(options: HandshakeOptions, warnings: ThrottledLogger, accept: Accept, limits: RpcLimits) {
