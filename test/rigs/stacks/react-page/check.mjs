@@ -156,12 +156,15 @@ void test('two users share a team in the production build', async (context) => {
         servers[at] = startServer(at);
         await servers[at].waitFor(/Page:/);
       }
+      /** Each server polls the active release by itself, so one may switch its page half a second after another. */
+      const reloadUntil = (user, release) =>
+        until(`the page of release ${release}`, async () => {
+          await user.reload();
+          return (await user.waitFor(RELEASE)) === String(release);
+        });
       /** Ada keeps her tab, and Grace reloads hers until it has this release. */
       async function expectRelease(release) {
-        await until(`the page of release ${release}`, async () => {
-          await grace.reload();
-          return (await grace.waitFor(RELEASE)) === String(release);
-        });
+        await reloadUntil(grace, release);
         await ada.submit({ title: `Release ${release}` });
         await grace.click(`Remove Release ${release}`);
         for (const user of [ada, grace]) await user.seeTasks(DEMO, ANNOUNCEMENT);
@@ -179,7 +182,7 @@ void test('two users share a team in the production build', async (context) => {
       await expectRelease(2);
       await grace.saveScreenshot('deployed');
 
-      await ada.reload();
+      await reloadUntil(ada, 2);
       await ada.see('2 open');
       await runOnCluster('rollback --force');
       await ada.waitFor(`${RELEASE} === '1'`);
