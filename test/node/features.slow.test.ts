@@ -36,6 +36,7 @@ const TOOLKIT_ENTRIES = {
   'remove-machine': true,
   'resolve-messages': true,
   'reuse-machine': true,
+  'seal-session': true,
   'state-check': true,
   'state-hashes': true,
   'user-turns': true,

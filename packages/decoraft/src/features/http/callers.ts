@@ -216,6 +216,7 @@ export class Caller {
       random,
       logger: noopLogger,
       sessionTimeoutMs: SESSION_TIMEOUT_MS,
+      startsBrief: true,
       window: DEFAULT_WINDOW,
       interceptors: [],
       keepsStandbys: false,

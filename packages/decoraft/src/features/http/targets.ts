@@ -58,7 +58,7 @@ function listTargets(server: RpcServer, groups: readonly ServedGroup[]): readonl
         types,
         group,
         getAccess: (each) => getOperationRoles(machine, each),
-        needsSession: (command, args) => needsSession(getOriginal(machine), command.name, args),
+        needsSession: (command, args) => needsSession(getOriginal(machine), command.name, () => args),
       };
     }),
   );

@@ -465,7 +465,10 @@ function writeClients(out: MetricsWriter, { node, readCounts, replica }: GroupSt
   }
   const subscriptions = [...replica.subscriptions.all()];
   const backlog = subscriptions.reduce((max, { pendingCount }) => Math.max(max, pendingCount), 0);
-  out.gauge('decoraft_sessions', 'Open sessions.', [...replica.sessions.alive()].length);
+  const { sessions } = replica;
+  const leases = [...sessions.leases()].filter(({ id }) => sessions.get(id));
+  out.gauge('decoraft_sessions', 'Open sessions with heartbeats.', leases.length);
+  out.gauge('decoraft_brief_sessions', 'Open sessions that only filter repeats.', sessions.briefCount);
   out.gauge(
     'decoraft_live_streams',
     'Clients with live queries on this node.',

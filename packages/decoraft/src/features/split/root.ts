@@ -34,7 +34,7 @@ function toShared({ id, principal, timeoutMs }: Session): SharedSession {
   return [id, timeoutMs, principal && writePrincipal(new ByteWriter(), principal).finish()];
 }
 
-/** Whether a queued part is a whole item that opens or ends one session. */
+/** Whether a queued part is a whole item that opens or ends one lease. */
 export function isSessionItem({ bytes, isLast, offset }: ItemPart): boolean {
   if (offset > 0 || !isLast) return false;
   const { kind } = canonicalDecode(bytes) as Item;
@@ -44,7 +44,7 @@ export function isSessionItem({ bytes, isLast, offset }: ItemPart): boolean {
 /**
  * Shares the state of the root with its descendants, so that clients see one group.
  *
- * - Only the root opens and ends sessions. Each group has a copy with sequence numbers and replies of its own.
+ * - Only the root opens and ends leases. Each group has a copy with sequence numbers and replies of its own.
  * - Only the root has named subscriptions. Descendants send it the events that these take.
  */
 export class RootState implements EventSink {
@@ -141,7 +141,7 @@ export class RootState implements EventSink {
     this.#split.getLink(child).isOutdated = false;
     this.#split.send(child, { kind: 'settings', index, settings });
     this.#split.send(child, { kind: 'pauses', order: this.#replica.get(Pauses).order });
-    this.#split.send(child, { kind: 'sessions', sessions: Array.from(sessions.all(), toShared) });
+    this.#split.send(child, { kind: 'sessions', sessions: Array.from(sessions.leases(), toShared) });
   }
 
   receiveFromParent(item: RootItem): void {
@@ -154,7 +154,7 @@ export class RootState implements EventSink {
     }
     if (item.kind === 'sessions') {
       const ids = new Set(item.sessions.map(([id]) => id));
-      for (const { id } of Array.from(sessions.alive())) if (!ids.has(id)) sessions.end(id);
+      for (const { id } of Array.from(sessions.leases())) if (!ids.has(id)) sessions.end(id);
       return item.sessions.forEach((session) => this.#addSession(session));
     }
     // First, because a removal restarts a split, whose child must not receive these settings before that.

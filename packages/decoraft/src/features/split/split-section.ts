@@ -1,6 +1,6 @@
 /** The state of a split in snapshots. */
 import { concatBytes } from '../../toolkit/base/index.js';
-import { canonicalEncode } from '../../toolkit/protocol/index.js';
+import { canonicalEncode, isBriefSession } from '../../toolkit/protocol/index.js';
 import {
   assertUncorrupted,
   createSection,
@@ -38,7 +38,7 @@ export function createSplitSection(
     },
     verify(saved, { index, sessions }) {
       // Only the sessions of a child have the indexes of another log.
-      const last = saved?.parent ? 0 : (sessions.at(-1)?.id ?? 0);
+      const last = saved?.parent ? 0 : (sessions.findLast(({ id }) => !isBriefSession(id))?.id ?? 0);
       assertUncorrupted(last <= index, `session ${last} is out of order or above ${index}`);
     },
     restore: (saved) => replace(saved ? fromSaved(saved) : createSplitState()),

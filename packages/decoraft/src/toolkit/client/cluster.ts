@@ -166,6 +166,8 @@ export interface ClusterParts {
   readonly group?: string | undefined;
   readonly sessionTimeoutMs: number;
   readonly reservedSession?: boolean;
+  /** See `CommandExecutorOptions`. */
+  readonly startsBrief?: boolean;
   readonly window: InFlightLimits;
   readonly readToken?: string | undefined;
   readonly interceptors: readonly Interceptor[];
@@ -777,7 +779,7 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
   /** All users share the read position, so each reads what any call of this connection has written. */
   #createUserEpoch(user: string): Epoch {
     const { seen } = this.#epoch;
-    return new Epoch({ ...this.#epochOptions, user, seen, onExpired: () => undefined });
+    return new Epoch({ ...this.#epochOptions, user, seen, startsBrief: true, onExpired: () => undefined });
   }
 
   /** Makes `start` act as a user. */

@@ -173,6 +173,7 @@ async function openCluster(addresses: readonly string[], options: ConnectOptions
       addresses,
       pool,
       login,
+      startsBrief: login !== undefined,
       window: { ...DEFAULT_WINDOW, ...parsed.window },
       keepsStandbys: (secret ?? token ?? tls) !== undefined,
     });

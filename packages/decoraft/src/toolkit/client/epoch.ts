@@ -78,11 +78,11 @@ export class Epoch {
     return session === undefined ? undefined : { session, error };
   }
 
-  /** Stops all work, and closes the session. Never rejects. */
+  /** Stops all work, and closes the sessions. Never rejects. */
   async close(): Promise<void> {
     this.#stopped.abort();
     for (const { events } of this.root.all) events.close();
-    await this.root.commands.closeSession(CLOSE_TIMEOUT_MS).catch(() => undefined);
+    await Promise.allSettled(this.root.all.map(({ commands }) => commands.closeSession(CLOSE_TIMEOUT_MS)));
   }
 
   async fetchInfo(address: string | undefined, options: CallOptions): Promise<GroupInfo> {

@@ -5,7 +5,7 @@
  * Everything here is stored or sent somewhere, so names and numbers never change their meaning; new ones are
  * added.
  *
- * 1. `ids.ts`: the IDs of machines, operations, sessions and timers.
+ * 1. `ids.ts`: the IDs of machines, operations, sessions and timers. `brief-sessions.ts`: the two kinds of session.
  * 2. `schema.ts`, `check-arguments.ts`: types as data, and checks of arguments against them.
  *    `match-schema.ts` compares, and `drop-undeclared.ts` removes excess properties, also from results, with the
  *    help of `shapes.ts`.
@@ -16,6 +16,8 @@
  * 6. `canonical-encoding.ts`, `positional/`, `json-values.ts`: encodings of values and arguments.
  */
 export * from './ids.js';
+export { createLeaseError, isBriefSession, toSessionId } from './brief-sessions.js';
+export type { GroupRoutes } from './routes.js';
 export type * from './schema.js';
 export {
   getBaseKind,

@@ -28,6 +28,7 @@ import { readMany } from './read-many.js';
 export type Proposal =
   | ClientProposal
   | ExpireSessionsProposal
+  | SealSessionProposal
   | AcknowledgeEventsProposal
   | StateCheckProposal
   | StateHashesProposal
@@ -87,6 +88,8 @@ export interface OpenSessionProposal {
   readonly timeoutMs: number;
   /** See `ConnectOptions.reservedSession`. */
   readonly isReserved?: boolean;
+  /** Asks for a brief session, which excludes {@link isReserved}. If there is one, the reply has its ID as its value. */
+  readonly isBrief?: boolean;
   /** The reply to a repeated ticket has the ID of the ticket's session as its value. */
   readonly ticket?: SessionTicket | undefined;
   /** Needs a ticket. The leader logs these commands as the next entry, and adds their replies to its response. */
@@ -119,6 +122,12 @@ interface CloseSessionProposal {
 interface ExpireSessionsProposal {
   readonly kind: 'expire-sessions';
   readonly sessions: readonly SessionId[];
+}
+
+/** Proposed by the leader before a request that needs a lease: see `brief-sessions.ts`. */
+interface SealSessionProposal {
+  readonly kind: 'seal-session';
+  readonly session: SessionId;
 }
 
 export interface SubscribeProposal extends Call {
@@ -283,6 +292,19 @@ const CLIENT_KIND = {
 /** The first byte of all other proposals. Their kind follows as text, and then their fields in the canonical encoding. */
 const LEADER_KIND = 100;
 
+/** The kind of session that a client asks for. Nodes with semantics 2 take every unknown number for `lease`. */
+const SESSION_KIND = { lease: 0, reserved: 1, brief: 2 } as const;
+
+function toSessionKind({ isBrief, isReserved }: OpenSessionProposal): number {
+  if (isBrief) return SESSION_KIND.brief;
+  return isReserved ? SESSION_KIND.reserved : SESSION_KIND.lease;
+}
+
+function fromSessionKind(kind: number): Pick<OpenSessionProposal, 'isBrief' | 'isReserved'> {
+  if (kind === SESSION_KIND.brief) return { isBrief: true };
+  return kind === SESSION_KIND.reserved ? { isReserved: true } : {};
+}
+
 const isClientProposal = (proposal: Proposal): proposal is ClientProposal =>
   Object.hasOwn(CLIENT_KIND, proposal.kind);
 
@@ -298,7 +320,7 @@ export function encodeClientProposal(proposal: ClientProposal): Uint8Array {
       writeOrigin(writer, proposal.origin);
       return writer.u32(proposal.machine).u32(proposal.operation).raw(proposal.args).finish();
     case 'open-session':
-      writer.u32(proposal.timeoutMs).u8(proposal.isReserved ? 1 : 0);
+      writer.u32(proposal.timeoutMs).u8(toSessionKind(proposal));
       if (proposal.ticket) writer.u53(proposal.ticket.issuedAtMs).u53(proposal.ticket.nonce);
       if (proposal.first) writeCalls(writer.u32(proposal.first.cluster), proposal.first.calls);
       return writer.finish();
@@ -358,7 +380,7 @@ function readClientProposal(reader: ByteReader): ClientProposal {
       return {
         kind: 'open-session',
         timeoutMs: reader.u32(),
-        ...(reader.u8() === 1 && { isReserved: true }),
+        ...fromSessionKind(reader.u8()),
         ...(reader.remaining > 0 && { ticket: { issuedAtMs: reader.u53(), nonce: reader.u53() } }),
         ...(reader.remaining > 0 && { first: { cluster: reader.u32(), calls: readCalls(reader) } }),
       };

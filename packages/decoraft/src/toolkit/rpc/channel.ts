@@ -150,6 +150,12 @@ export interface Channel {
    */
   readonly principalId?: string | undefined;
   /**
+   * See `RpcServer.setRoutes`.
+   *
+   * @internal
+   */
+  readonly routes?: Uint8Array | undefined;
+  /**
    * Replaces the token. Resolves when the server has accepted it, or the channel has closed. The server closes
    * the channel if the token is invalid, or has another ID or other roles. Never rejects.
    *

@@ -151,6 +151,10 @@ export class ClientChannel implements Channel, ChannelLoad {
     return timeMs && timeMs + Math.floor(this.#clock.monotonicMs() - this.#openedMs);
   }
 
+  get routes(): Uint8Array | undefined {
+    return this.#options.hello.routes;
+  }
+
   get principalId(): string | undefined {
     return this.#options.hello.principalId;
   }

@@ -345,6 +345,9 @@ const HAS_EXPIRY = 2;
 const HAS_TIME = 4;
 const HAS_PRINCIPAL = 8;
 const HAS_PULSES = 16;
+/** Has no field. A client without this bit would refuse a hello with routes. */
+const TAKES_ROUTES = 32;
+const HAS_ROUTES = 64;
 
 /** A client renews its token with another hello, and the server responds with one. */
 interface HelloAuthentication {
@@ -358,6 +361,10 @@ interface HelloAuthentication {
   readonly principalId?: string | undefined;
   /** Sent by servers: true if the client is a user, and so receives pulses. */
   readonly hasPulses?: boolean | undefined;
+  /** Sent by clients. */
+  readonly takesRoutes?: boolean | undefined;
+  /** Sent by servers: see `RpcServer.setRoutes`. */
+  readonly routes?: Uint8Array | undefined;
 }
 
 /** Limits that each side announces in its first message. */
@@ -370,7 +377,7 @@ export interface Hello extends HelloAuthentication {
 export function writeHello(
   sink: FrameSink,
   limits: RpcLimits,
-  { expiresInMs, hasPulses, principalId, timeMs, token }: HelloAuthentication = {},
+  { expiresInMs, hasPulses, principalId, routes, takesRoutes, timeMs, token }: HelloAuthentication = {},
 ): void {
   const body = new ByteWriter()
     .u32(MAGIC)
@@ -382,12 +389,15 @@ export function writeHello(
   if (expiresInMs) body.u32(Math.min(Math.ceil(expiresInMs), MAX_U32 - 1));
   if (timeMs) body.u53(Math.max(0, Math.floor(timeMs)));
   if (principalId) body.text(principalId);
+  if (routes) body.bytes(routes);
   const features =
     (token ? HAS_TOKEN : 0) |
     (expiresInMs ? HAS_EXPIRY : 0) |
     (timeMs ? HAS_TIME : 0) |
     (principalId ? HAS_PRINCIPAL : 0) |
-    (hasPulses ? HAS_PULSES : 0);
+    (hasPulses ? HAS_PULSES : 0) |
+    (takesRoutes ? TAKES_ROUTES : 0) |
+    (routes ? HAS_ROUTES : 0);
   writePayload(sink, 'hello', features, body.finish());
 }
 
@@ -419,6 +429,8 @@ export function decodeHello(frame: HelloFrame): Hello {
     ...(frame.features & HAS_TIME ? { timeMs: reader.u53() } : {}),
     ...(frame.features & HAS_PRINCIPAL ? { principalId: reader.text() } : {}),
     ...(frame.features & HAS_PULSES ? { hasPulses: true } : {}),
+    ...(frame.features & TAKES_ROUTES ? { takesRoutes: true } : {}),
+    ...(frame.features & HAS_ROUTES ? { routes: new Uint8Array(reader.bytes()) } : {}),
   };
   reader.end();
   return hello;

@@ -162,7 +162,7 @@ export type { Section } from './replica/common/sections.js';
 export type { CommandListener } from './replica/calls/run-command.js';
 export type { CommandPosition } from './replica/common/position.js';
 export type { NamedTopics } from './replica/registry/seams.js';
-export { countReplyBytes, type Session } from './replica/sessions/sessions.js';
+export { countReplyBytes, type Session, type Sessions } from './replica/sessions/sessions.js';
 export type { ReplicaSnapshotHeader } from './replica/snapshot/replica-snapshot.js';
 export { type ReplicaView, verifySnapshot } from './replica/snapshot/replica-view.js';
 export {

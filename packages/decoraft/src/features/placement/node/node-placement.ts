@@ -34,6 +34,7 @@ import { Courier } from './courier.js';
 import type { Declarations } from './declarations.js';
 import { Mover } from './mover.js';
 import { Replicas } from './replicas.js';
+import { createRouteSource } from './routes.js';
 import { startSplit } from './start-split.js';
 
 const ROUND_MS = 250;
@@ -109,6 +110,7 @@ export class NodePlacement implements PlacementHost {
       findHosts: (group) => view.findHosts(group),
       callLeader: (...call) => view.callLeader(...call),
     };
+    server.setRoutes(createRouteSource(view, groups));
     main.groupStatus.zone = placement.zone;
     main.groupStatus.addPart({ findProblems: () => this.#replicas.findProblems() });
     main.register(PLACEMENT_NAME, new PlacementTable());

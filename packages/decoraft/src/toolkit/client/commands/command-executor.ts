@@ -14,7 +14,7 @@ import {
   type ClientProposal,
   encodeClientProposal,
   GROUP_METHOD,
-  type OpenSessionProposal,
+  isBriefSession,
   type Reply,
   type RequestId,
   type SessionId,
@@ -39,16 +39,21 @@ import { CommandPipeline } from './command-pipeline.js';
 import { FirstBatch } from './first-batch.js';
 import { type InFlightLimits, InFlightWindow } from './in-flight-window.js';
 import { createCommandError, PendingCommand, type PendingCommandOptions } from './pending-command.js';
-import { type SessionExpired, SessionManager } from './session.js';
+import { needsLease, type SessionExpired, SessionManager } from './session.js';
 
 const TEMPORARY: ReadonlySet<ErrorCode> = new Set(['Unavailable', 'Indeterminate', 'Overloaded']);
 const PROPOSE = methodId(GROUP_METHOD.propose);
+/** A brief session is replaced after this part of its timeout without a command. The rest is left for retries. */
+const BRIEF_IDLE_SHARE = 1 / 3;
+
 export interface CommandExecutorOptions extends GroupCallContext {
   readonly sessionTimeoutMs: number;
   readonly reservedSession?: boolean;
+  /** Whether the client has brief sessions until a call needs a lease: see `protocol/brief-sessions.ts`. */
+  readonly startsBrief?: boolean;
   readonly window: InFlightLimits;
   readonly router: KeyRouter<CommandExecutor>;
-  /** For the child of a split group: the executor of the root, whose session it uses. */
+  /** For the child of a split group: the executor of the root, whose lease it uses. */
   readonly root: CommandExecutor | undefined;
   /** See `RangeWaits.wait`. */
   readonly waitForRanges: (command: PendingCommand, slots: SlotRange) => Promise<void>;
@@ -73,30 +78,54 @@ export class CommandExecutor {
   #isOpening = false;
   /** The calls of {@link holdUntil} that still wait. */
   #holdCount = 0;
-  /** The session that expired last, and the highest `order` among the commands for its successor. */
-  #expired: { readonly session: number; lastOrder: number } | undefined;
+  /** The executors of all parts share it. Once it is `needed`, no new command gets a brief session. */
+  readonly #lease: { stage: 'unneeded' | 'needed' | 'usual' };
+  /** Set while the commands that were sent in a brief session delay its replacement. */
+  #leaving: Promise<void> | undefined;
+  /** The monotonic time of the last command in a brief session. */
+  #usedMs = 0;
 
   constructor(options: CommandExecutorOptions) {
-    const { ports, sessionTimeoutMs: timeoutMs } = options;
+    const { ports, reservedSession: isReserved = false, root, sessionTimeoutMs: timeoutMs } = options;
     this.#options = options;
+    this.#lease = root ? root.#lease : { stage: options.startsBrief && !isReserved ? 'unneeded' : 'usual' };
     this.#window = new InFlightWindow(options.window);
-    this.#firstBatch = new FirstBatch(options, this.#queue, this.#window);
+    this.#firstBatch = new FirstBatch(
+      options,
+      this.#queue,
+      this.#window,
+      ({ isBrief }) => this.#holdCount === 0 && !(isBrief && this.#needsLease),
+    );
     this.#sessions = new SessionManager({
       timeoutMs,
-      isReserved: options.reservedSession ?? false,
-      root: options.root && options.root.#sessions,
+      isReserved,
+      wantsBrief: () => !this.#needsLease || (root !== undefined && this.#firstBatch.isSent),
+      root: root && { sessions: root.#sessions, openLease: () => root.openLease() },
       propose: (proposal) => this.#proposeOpening(proposal),
     });
     this.#sessions.onExpired((event) => this.#expire(event));
     // A child also has queued commands before it has joined the session.
-    options.root?.onExpired(({ error }) => this.#rejectQueued(error));
+    root?.onExpired(({ error }) => this.#rejectQueued(error));
     this.#deadlines = new DeadlineTimer(ports.clock, (nowMs) => this.#rejectExpired(nowMs));
     onAbort(ports.closed, () => this.#close());
   }
 
-  /** The open session, if any. */
+  /** The open lease, if any. */
   get session(): SessionId | undefined {
-    return this.#sessions.session;
+    return this.#sessions.isBrief ? undefined : this.#sessions.session;
+  }
+
+  /** Whether this client has started with brief sessions, and has never had a lease. */
+  get awaitsLease(): boolean {
+    return this.#lease.stage !== 'usual';
+  }
+
+  get #needsLease(): boolean {
+    return this.#lease.stage !== 'unneeded';
+  }
+
+  #requireLease(): void {
+    if (!this.#needsLease) this.#lease.stage = 'needed';
   }
 
   /** The commands that have not settled. */
@@ -109,8 +138,14 @@ export class CommandExecutor {
    * will move here, and later commands must not overtake them.
    */
   holdUntil(earlier: readonly PendingCommand[]): void {
+    void this.#hold(earlier);
+  }
+
+  /** @param onSettled Precedes the sending. */
+  #hold(earlier: readonly PendingCommand[], onSettled?: () => void): Promise<void> {
     this.#holdCount += 1;
-    void Promise.all(earlier.map((command) => command.whenSettled())).then(() => {
+    return Promise.all(earlier.map((command) => command.whenSettled())).then(() => {
+      onSettled?.();
       for (const command of this.#queue.toArray().toSorted((left, right) => left.order - right.order)) {
         this.#queue.remove(command.queueEntry!);
         command.queueEntry = this.#queue.add(command);
@@ -120,14 +155,39 @@ export class CommandExecutor {
     });
   }
 
-  /** Returns the open session, or opens one. @throws DecoraftError `Unavailable` or `Overloaded` */
-  openSession(): Promise<SessionId> {
-    return this.#sessions.open();
+  /** Returns the open lease, or opens one. @throws DecoraftError `Unavailable` or `Overloaded` */
+  async openLease(): Promise<SessionId> {
+    this.#requireLease();
+    for (;;) {
+      const session = await this.#sessions.open();
+      this.#adoptSession(session);
+      if (!isBriefSession(session)) return session;
+      await this.#leaveBriefSession();
+    }
   }
 
-  /** Calls `listener` for each session that the cluster has expired. */
+  /** Replaces a brief session as soon as all commands that were sent in it have settled. No command changes sessions in doubt. */
+  async #leaveBriefSession(): Promise<void> {
+    const pipeline = this.#pipeline;
+    if (!pipeline || !this.#sessions.isBrief) return;
+    await (this.#leaving ??= this.#hold(this.#sent, () => {
+      this.#leaving = undefined;
+      if (this.#pipeline !== pipeline) return;
+      if (pipeline.hasAbandoned) this.#sessions.abandon();
+      else this.#sessions.release();
+      this.#pipeline = undefined;
+      this.#firstBatch.renew();
+    }));
+  }
+
+  /** The pending commands that have a sequence number. */
+  get #sent(): readonly PendingCommand[] {
+    return this.pending.filter(({ sequence }) => sequence > 0);
+  }
+
+  /** Calls `listener` for each lease that the cluster has expired. */
   onExpired(listener: (event: SessionExpired) => void): void {
-    this.#sessions.onExpired(listener);
+    this.#sessions.onExpired((event) => isBriefSession(event.session as SessionId) || listener(event));
   }
 
   /** Handles the expiry of a session, as reported by the cluster. */
@@ -145,7 +205,7 @@ export class CommandExecutor {
   }
 
   /**
-   * Commits a proposal exactly once, with retries, and returns its reply.
+   * Commits a proposal exactly once in a lease, with retries, and returns its reply.
    *
    * @param args The encoded arguments, if the proposal has any.
    */
@@ -155,6 +215,7 @@ export class CommandExecutor {
     createProposal: (origin: RequestId) => ClientProposal,
     args?: CallArguments,
   ): Promise<Reply> {
+    this.#requireLease();
     return new Promise((resolve, reject) => {
       this.#enqueue({ call, options, args, createProposal, resolvers: { resolve, reject } });
     });
@@ -167,9 +228,13 @@ export class CommandExecutor {
   /** `Moved` is the cached reply to this sequence number, so the command can only run in the other group. */
   #handleReply(command: PendingCommand, reply: Reply): void {
     this.#settle(command);
-    const { router } = this.#options;
-    const moved = reply.outcome.kind === 'error' && router.follow(getReplyError(reply), command.call);
-    if (moved) return router.find(moved).#add(command.moveTo(moved));
+    const moved =
+      reply.outcome.kind === 'error' && this.#options.router.follow(getReplyError(reply), command.call);
+    if (moved) return this.#repeat(command, moved);
+    if (needsLease(reply)) {
+      this.#requireLease();
+      return this.#repeat(command);
+    }
     const rangeSlots = reply.outcome.kind === 'value' && reply.outcome.rangeSlots;
     if (!rangeSlots) return command.resolve(reply);
     // The command has left the queues and the window, so no other command waits for it.
@@ -179,17 +244,21 @@ export class CommandExecutor {
     );
   }
 
-  /**
-   * The application does not manage the sessions of `actAs`. So a command that such a session has certainly not
-   * applied moves to the next session, unless it would run there after a later command.
-   */
+  /** Queues a command that has certainly not run. A part that the client has found since its call waits for it. */
+  #repeat(command: PendingCommand, call = command.call): void {
+    this.#options.router.find(call).#add(command.moveTo(call));
+  }
+
+  /** The application relies neither on a brief session nor on one of `actAs`, so their end must not fail a command. */
+  #isReplaceable(session: SessionId): boolean {
+    return isBriefSession(session) || this.#options.user !== undefined;
+  }
+
   #handleRejection(command: PendingCommand, error: DecoraftError, session: SessionId): void {
     this.#settle(command);
-    const { ended, user } = this.#options;
-    const isReplaced = user !== undefined && error.code === 'SessionExpired' && !ended.aborted;
-    const keepsOrder = this.#expired?.session === session && command.order > this.#expired.lastOrder;
+    const hasExpired = error.code === 'SessionExpired' && !this.#options.ended.aborted;
     const isRepeatable = !command.mayBeApplied && !command.createProposal;
-    if (isReplaced && keepsOrder && isRepeatable) this.#add(command.moveTo(command.call));
+    if (hasExpired && isRepeatable && this.#isReplaceable(session)) this.#repeat(command);
     else command.reject(error);
   }
 
@@ -199,7 +268,7 @@ export class CommandExecutor {
     if (this.#options.ports.closed.aborted) return command.reject(createClosedError(command.what));
     if (!this.#window.tryOpen(command.bytes))
       return command.reject(createTooManyError(command.what, this.#pending.size));
-    if (this.#expired) this.#expired.lastOrder = Math.max(this.#expired.lastOrder, command.order);
+    if (this.#sessions.isBrief) this.#useBriefSession();
     command.pendingEntry = this.#pending.add(command);
     command.queueEntry = this.#queue.add(command);
     this.#deadlines.note(command.deadlineMs);
@@ -207,13 +276,25 @@ export class CommandExecutor {
     this.#advance();
   }
 
+  /** Must precede the queueing of a command. Leaves a session that may be about to expire, or that a lease replaces. */
+  #useBriefSession(): void {
+    const { ports, sessionTimeoutMs } = this.#options;
+    const nowMs = ports.clock.monotonicMs();
+    const isStale = this.#pending.size === 0 && nowMs - this.#usedMs > BRIEF_IDLE_SHARE * sessionTimeoutMs;
+    this.#usedMs = nowMs;
+    if (isStale || this.#needsLease) void this.#leaveBriefSession();
+  }
+
   /**
-   * Closes the session on the cluster if a node is connected; otherwise the session expires by its timeout.
+   * Closes the session on the cluster if a node is connected; otherwise the session expires by its timeout. A brief
+   * session is only worth that entry if a command may still arrive in it.
    */
   async closeSession(timeoutMs: number): Promise<void> {
+    const mayRunCommand = this.#pipeline?.hasAbandoned === true || this.#pending.size > 0;
+    const mustClose = this.#sessions.isBrief ? mayRunCommand : !this.#options.root;
     const session = this.#sessions.release();
     this.#pipeline = undefined;
-    if (session === undefined || !this.#options.nodes.isConnected) return;
+    if (session === undefined || !mustClose || !this.#options.nodes.isConnected) return;
     const attempt = { timeoutMs, signal: undefined, metadata: this.#options.seen.sessionMetadata, number: 0 };
     await this.#proposeOnce({ kind: 'close-session', session }, attempt);
   }
@@ -272,11 +353,7 @@ export class CommandExecutor {
 
   async #tryOpenSession(): Promise<void> {
     try {
-      const session = await this.#sessions.open();
-      if (this.#sessions.session !== session) return;
-      this.#pipeline = this.#createPipeline(session);
-      const sent = this.#firstBatch.take();
-      if (sent) this.#pipeline.adopt(sent);
+      this.#adoptSession(await this.#sessions.open());
     } catch (thrown) {
       const error = DecoraftError.from(thrown);
       const isTemporary = isTemporaryFailure(error);
@@ -285,6 +362,17 @@ export class CommandExecutor {
         else this.#cancel(command, command.mayBeApplied ? command.createFailedError(error) : error);
       }
     }
+  }
+
+  /** Continues in a session that has just opened, unless that has happened already. */
+  #adoptSession(session: SessionId): void {
+    if (this.#pipeline || this.#sessions.session !== session) return;
+    if (!isBriefSession(session)) this.#lease.stage = 'usual';
+    this.#usedMs = this.#options.ports.clock.monotonicMs();
+    this.#pipeline = this.#createPipeline(session);
+    const sent = this.#firstBatch.take();
+    if (sent) this.#pipeline.adopt(sent);
+    if (this.#needsLease) void this.#leaveBriefSession();
   }
 
   #createPipeline(session: SessionId): CommandPipeline {
@@ -301,19 +389,21 @@ export class CommandExecutor {
   }
 
   #expire({ error, session }: SessionExpired): void {
-    const lastOrder = this.#queue.toArray().reduce((last, { order }) => Math.max(last, order), 0);
-    this.#expired = { session, lastOrder };
+    const isReplaceable = this.#isReplaceable(session as SessionId);
+    // The commands in flight may return to the queue.
+    if (isReplaceable) this.holdUntil(this.#sent);
     const pipeline = this.#pipeline;
     this.#pipeline = undefined;
     pipeline?.expire(error);
     this.#abandonFirstBatch(error);
-    this.#rejectQueued(error);
+    if (isReplaceable) this.#firstBatch.renew();
+    else this.#rejectQueued(error);
     if (this.#queue.size > 0) this.#advance();
   }
 
   /**
    * A queued command must not run in the next session: it may rely on a lock of the expired one, or on an earlier
-   * command that has failed. For `actAs`, see {@link #handleRejection}.
+   * command that has failed. For `actAs`, see {@link #isReplaceable}.
    */
   #rejectQueued(error: DecoraftError): void {
     if (this.#options.user !== undefined) return;
@@ -354,7 +444,7 @@ export class CommandExecutor {
   }
 
   /** If the group refuses the ticket of the first batch, opens a session without one. */
-  async #proposeOpening(proposal: OpenSessionProposal): Promise<Reply> {
+  async #proposeOpening(proposal: ClientProposal): Promise<Reply> {
     // The first batch takes all commands of this turn.
     await new Promise<void>((resolve) => afterEventLoopTurn(resolve));
     try {
@@ -364,8 +454,10 @@ export class CommandExecutor {
       this.#abandonFirstBatch(error);
     } catch (thrown) {
       const error = DecoraftError.from(thrown);
-      if (!hasCode(error.code === 'Indeterminate' ? error.cause : error, 'SessionExpired')) throw thrown;
+      const refusal = error.code === 'Indeterminate' ? error.cause : error;
+      if (!hasCode(refusal, 'SessionExpired', 'InvalidArgument')) throw thrown;
       this.#abandonFirstBatch(error);
+      if (hasCode(refusal, 'InvalidArgument')) throw refusal;
     }
     return this.#propose(proposal);
   }
@@ -377,7 +469,7 @@ export class CommandExecutor {
     }
   }
 
-  #propose(proposal: OpenSessionProposal): Promise<Reply> {
+  #propose(proposal: ClientProposal): Promise<Reply> {
     return retryCall(
       this.#options.ports,
       {},

@@ -36,6 +36,7 @@ import {
 import type { SentBatch } from './first-batch.js';
 import type { InFlightWindow } from './in-flight-window.js';
 import type { PendingCommand } from './pending-command.js';
+import { needsLease } from './session.js';
 
 const PROPOSE = methodId(GROUP_METHOD.propose);
 /** A command that has waited long is only sent if it has this many times the recent latency left. */
@@ -66,6 +67,8 @@ export interface CommandPipelineOptions extends GroupCallContext {
  * or too little costs time but is never wrong.
  */
 export class CommandPipeline {
+  /** Whether a command was cancelled that may still run. Only this session can keep it before the later ones. */
+  hasAbandoned = false;
   readonly #options: CommandPipelineOptions;
   /** Commands with a sequence number and no reply, by number, in order. */
   readonly #pending = new SequenceMap<PendingCommand>();
@@ -136,7 +139,7 @@ export class CommandPipeline {
       command.sequence = ++this.#lastSequence;
       command.mayHaveHappened = !response?.replies[at];
       if (response) command.inFlight++;
-      if (command.isSettled) this.#cancelled.add(command.sequence);
+      if (command.isSettled) this.#noteCancelled(command);
       else this.#pending.set(command.sequence, command);
     }
     if (response) this.#handleResponse(commands, 0, response, route);
@@ -147,9 +150,14 @@ export class CommandPipeline {
   cancel(command: PendingCommand): void {
     // It may belong to the previous session.
     if (this.#pending.get(command.sequence) !== command) return;
-    this.#cancelled.add(command.sequence);
+    this.#noteCancelled(command);
     this.#settle(command);
     this.advance();
+  }
+
+  #noteCancelled({ mayBeApplied, sequence }: PendingCommand): void {
+    this.#cancelled.add(sequence);
+    this.hasAbandoned ||= mayBeApplied;
   }
 
   /**
@@ -513,8 +521,10 @@ function canFollow(previous: PendingCommand, next: PendingCommand): boolean {
 /**
  * Returns the error of a command that the group rejected without running it; `undefined` for any other reply.
  */
-function getRejection({ index, outcome, term }: Reply): DecoraftError | undefined {
-  if (outcome.kind === 'value') return undefined;
+function getRejection(reply: Reply): DecoraftError | undefined {
+  const { index, outcome, term } = reply;
+  // A sealed session still exists, and the commands before this one may need their replies from it.
+  if (outcome.kind === 'value' || needsLease(reply)) return undefined;
   const { code, message } = outcome;
   if (code === 'SessionExpired') return createRefusal(code, message, { index, term });
   const isLogged = index !== NOT_LOGGED;

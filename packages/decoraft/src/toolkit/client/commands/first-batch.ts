@@ -24,6 +24,8 @@ export interface SentBatch {
   response?: BatchResponse;
 }
 
+/** Whether the queued commands may be sent now, in the session that a proposal opens. */
+type MayCarry = (proposal: OpenSessionProposal) => boolean;
 type Send = (proposal: OpenSessionProposal) => Promise<BatchResponse>;
 
 /**
@@ -36,14 +38,31 @@ export class FirstBatch {
   readonly #context: GroupCallContext;
   readonly #queue: WaitQueue<PendingCommand>;
   readonly #window: InFlightWindow;
+  readonly #mayCarry: MayCarry;
   #isFirstAttempt = true;
   #sent: SentBatch | undefined;
 
   /** @param queue The commands stay in it until the session is open. */
-  constructor(context: GroupCallContext, queue: WaitQueue<PendingCommand>, window: InFlightWindow) {
+  constructor(
+    context: GroupCallContext,
+    queue: WaitQueue<PendingCommand>,
+    window: InFlightWindow,
+    mayCarry: MayCarry,
+  ) {
     this.#context = context;
     this.#queue = queue;
     this.#window = window;
+    this.#mayCarry = mayCarry;
+  }
+
+  /** Whether commands were sent, whose session the next attempt must find. */
+  get isSent(): boolean {
+    return this.#sent !== undefined;
+  }
+
+  /** Lets the opening of the next session carry commands again. */
+  renew(): void {
+    this.#isFirstAttempt = !this.#sent;
   }
 
   /** Returns the batch once. Its commands must never be sent in another session than that of its ticket. */
@@ -57,7 +76,7 @@ export class FirstBatch {
   async open(proposal: OpenSessionProposal, route: Route, send: Send): Promise<BatchResponse> {
     const { ports, seen } = this.#context;
     const issuedAtMs = route.channel.serverTimeMs;
-    const commands = this.#isFirstAttempt ? this.#queue.toArray() : [];
+    const commands = this.#isFirstAttempt && this.#mayCarry(proposal) ? this.#queue.toArray() : [];
     this.#isFirstAttempt = false;
     if (!issuedAtMs || !this.#canCarry(commands)) return send({ ...proposal, ticket: this.#sent?.ticket });
     const ticket = { issuedAtMs, nonce: Math.floor(ports.random() * Number.MAX_SAFE_INTEGER) };

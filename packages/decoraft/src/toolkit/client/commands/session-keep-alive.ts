@@ -126,10 +126,15 @@ export class SessionKeepAlive {
     if (signal) return signal;
     const confirmed = doubt.whenConfirmed();
     void this.send();
+    return this.limitWait(confirmed, options);
+  }
+
+  /** Applies the deadline and the signal of a call to a step of {@link confirm}. */
+  limitWait<Result>(step: Promise<Result>, options: CallOptions): Promise<Result> {
     const createError = (): DecoraftError =>
       new DecoraftError('Unavailable', `no leader has confirmed the session ${describeTimeLimit(options)}`);
     const { timeoutMs = DEFAULT_TIMEOUT_MS } = options;
-    return withTimeout(ports.clock, timeoutMs, confirmed, createError, options.signal);
+    return withTimeout(this.#options.ports.clock, timeoutMs, step, createError, options.signal);
   }
 
   /** Aborts the signal of {@link confirm} if its time has run out, without waiting for the timer. */

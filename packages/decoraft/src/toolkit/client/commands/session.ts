@@ -1,6 +1,12 @@
-import { DecoraftError, EventEmitter, getErrorMessageWithoutCode } from '../../base/index.js';
-import type { OpenSessionProposal, Reply, SessionId } from '../../protocol/index.js';
-import { getReplyValue } from '../connection/group-call.js';
+import {
+  DecoraftError,
+  EventEmitter,
+  getDetail,
+  getErrorMessageWithoutCode,
+  hasCode,
+} from '../../base/index.js';
+import { type ClientProposal, isBriefSession, type Reply, type SessionId } from '../../protocol/index.js';
+import { getReplyError, getReplyValue } from '../connection/group-call.js';
 import { isTransient } from '../connection/retry.js';
 
 /** A client's session has expired, with its locks and the replies stored for its retries. */
@@ -14,10 +20,20 @@ export interface SessionExpired {
 export interface SessionManagerOptions {
   readonly timeoutMs: number;
   readonly isReserved: boolean;
-  /** For the child of a split group: it numbers its requests itself, but in the session of the root. */
-  readonly root?: SessionManager | undefined;
+  /** Whether the next session should be brief: see `protocol/brief-sessions.ts`. */
+  readonly wantsBrief: () => boolean;
+  /** For the child of a split group. In a lease, it numbers its requests itself, but in the session of the root. */
+  readonly root?:
+    | { readonly sessions: SessionManager; readonly openLease: () => Promise<SessionId> }
+    | undefined;
   /** Commits a proposal outside any session, with retries. */
-  readonly propose: (proposal: OpenSessionProposal) => Promise<Reply>;
+  readonly propose: (proposal: ClientProposal) => Promise<Reply>;
+}
+
+/** Whether a brief session has refused a command for good. */
+export function needsLease(reply: Reply): boolean {
+  if (reply.outcome.kind === 'value' || reply.outcome.code !== 'SessionExpired') return false;
+  return getDetail(getReplyError(reply), 'needsLease') === true;
 }
 
 type State =
@@ -27,20 +43,28 @@ type State =
 
 const NONE: State = { kind: 'none' };
 
-/** Manages the client's single session: opens one whenever it is needed and none is open. */
+/** Manages the client's single session in one group: opens one whenever it is needed and none is open. */
 export class SessionManager {
   readonly #options: SessionManagerOptions;
   readonly #events = new EventEmitter<{ expired: (event: SessionExpired) => void }>();
   #state: State = NONE;
+  /** A former session that must have ended before the next one opens. */
+  #abandoned: SessionId | undefined;
 
   constructor(options: SessionManagerOptions) {
     this.#options = options;
-    options.root?.onExpired(({ error, session }) => this.#end(session as SessionId, error));
+    options.root?.sessions.onExpired(
+      ({ error, session }) => this.isBrief || this.#end(session as SessionId, error),
+    );
   }
 
   /** The open session, if any. */
   get session(): SessionId | undefined {
     return this.#state.kind === 'open' ? this.#state.session : undefined;
+  }
+
+  get isBrief(): boolean {
+    return this.#state.kind === 'open' && isBriefSession(this.#state.session);
   }
 
   /** Calls `listener` for each session that the cluster has expired. */
@@ -59,7 +83,7 @@ export class SessionManager {
 
   /** Handles the expiry of a session, unless it is no longer the current one. */
   expire(session: SessionId, error: DecoraftError): void {
-    this.#options.root?.expire(session, error);
+    if (!isBriefSession(session)) this.#options.root?.sessions.expire(session, error);
     this.#end(session, error);
   }
 
@@ -74,6 +98,11 @@ export class SessionManager {
     const { session } = this;
     this.#state = NONE;
     return session;
+  }
+
+  /** Like {@link release}, for a session in which a command may still arrive. It must not run after later commands. */
+  abandon(): void {
+    this.#abandoned = this.release();
   }
 
   #open(): Promise<SessionId> {
@@ -91,10 +120,24 @@ export class SessionManager {
   }
 
   async #requestSession(): Promise<SessionId> {
-    const { isReserved, propose, root, timeoutMs } = this.#options;
-    if (root) return root.open();
-    const proposal = { kind: 'open-session', timeoutMs, isReserved } as const;
-    const reply = await propose(proposal).catch((cause: unknown) => {
+    const { isReserved, root, timeoutMs, wantsBrief } = this.#options;
+    if (this.#abandoned !== undefined)
+      await this.#propose({ kind: 'close-session', session: this.#abandoned });
+    this.#abandoned = undefined;
+    const isBrief = wantsBrief();
+    if (root && !isBrief) return root.openLease();
+    try {
+      const reply = await this.#propose({ kind: 'open-session', timeoutMs, isReserved, isBrief });
+      return (getReplyValue(reply) ?? reply.index) as SessionId;
+    } catch (thrown) {
+      // A part refuses until its group has activated version 3 of the semantics.
+      if (root && hasCode(thrown, 'InvalidArgument')) return root.openLease();
+      throw thrown;
+    }
+  }
+
+  #propose(proposal: ClientProposal): Promise<Reply> {
+    return this.#options.propose(proposal).catch((cause: unknown) => {
       const { code, data: details } = DecoraftError.from(cause);
       if (code === 'ClusterMismatch') throw cause;
       // Whether or not the session was opened, its commands track their own attempts.
@@ -109,6 +152,5 @@ export class SessionManager {
         data,
       });
     });
-    return (getReplyValue(reply) ?? reply.index) as SessionId;
   }
 }

@@ -314,7 +314,9 @@ export class EventDispatcher implements SubscriptionFeed {
   }
 
   /** See `Cluster.confirmSession`. */
-  confirmSession(options: CallOptions): Promise<AbortSignal> {
+  async confirmSession(options: CallOptions): Promise<AbortSignal> {
+    if (this.#options.commands.awaitsLease)
+      await this.#heartbeats.limitWait(this.#options.commands.openLease(), options);
     return this.#heartbeats.confirm(options);
   }
 
@@ -383,7 +385,7 @@ export class EventDispatcher implements SubscriptionFeed {
     id: SubscriptionId,
     session: SessionId | undefined,
   ): Promise<void> {
-    await this.#options.commands.openSession();
+    await this.#options.commands.openLease();
     if (this.#closed) return subscription.endWithConnection();
     // Its owner has closed it, and ends it in this group too.
     if (subscription.hasEnded && subscription.id !== undefined) return;

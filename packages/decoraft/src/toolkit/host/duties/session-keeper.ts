@@ -1,15 +1,19 @@
 import { getErrorMessage, type Principal } from '../../base/index.js';
-import type { Proposal, SessionId } from '../../protocol/index.js';
+import { isBriefSession, type Proposal, type SessionId } from '../../protocol/index.js';
+import type { Replica, Session } from '../../state-machine/index.js';
 import { getLeaderNode, type GroupHost } from '../node/group-host.js';
 import type { RaftNode } from '../node/raft-node.js';
 import type { Duty } from './duty.js';
 import { SessionMonitor } from './session-monitor.js';
+import { selectSurplus, type SurplusOptions } from './surplus-sessions.js';
 import type { SessionQuotas } from './user-limits.js';
 
 /** How often the leader checks for expired sessions. */
 const SESSION_CHECK_MS = 1_000;
+/** Keeps the entry of one check below the smallest limit of a message. */
+const MAX_ENDED_PER_CHECK = 50_000;
 
-export interface SessionKeeperOptions {
+export interface SessionKeeperOptions extends Pick<SurplusOptions, 'getAccount'> {
   readonly host: GroupHost;
   readonly quotas: SessionQuotas;
   /** Must not throw. */
@@ -58,12 +62,13 @@ export class SessionKeeper implements Duty {
     for (const proposal of node.events.takeAcknowledged()) void this.#proposeInBackground(node, proposal);
   }
 
-  /** Ends all sessions of a principal. Resolves with their number. */
+  /** Ends all sessions that a principal has opened in this group. Resolves with their number. */
   async endSessions(principal: string): Promise<number> {
     const node = getLeaderNode(this.#host);
-    node.replica.features.ownership.assertRoot('open or close sessions');
     await node.reads.linearize();
-    const sessions = node.replica.sessions.ofPrincipal(principal).map(({ id }) => id);
+    const sessions = selectOwn(node.replica, node.replica.sessions.ofPrincipal(principal)).map(
+      ({ id }) => id,
+    );
     if (sessions.length > 0) await node.proposer.proposeOwn({ kind: 'expire-sessions', sessions });
     return sessions.length;
   }
@@ -84,16 +89,16 @@ export class SessionKeeper implements Duty {
     const nowMs = this.#nowMs;
     if (nowMs - this.#checkedMs < SESSION_CHECK_MS) return;
     this.#checkedMs = nowMs;
-    const { isRevoked, quotas } = this.#options;
+    const { getAccount, isRevoked, quotas } = this.#options;
     const { replica } = node;
-    // The root decides for all its descendants whether a client is alive, and has room.
-    const isRoot = !replica.features.ownership.isChild;
+    const getIdleMs = (session: SessionId): number => this.#monitor.getIdleMs(session, nowMs);
     const sessions = [
-      ...this.#monitor.expired(isRoot ? replica.sessions.alive() : [], nowMs, isRevoked),
+      ...this.#monitor.expired(selectOwn(replica, [...replica.sessions.alive()]), nowMs, isRevoked),
       ...quotas.findExcess(replica, nowMs),
-      ...(isRoot ? quotas.selectDisplaced(replica) : []),
+      ...(replica.features.ownership.isChild ? [] : quotas.selectDisplaced(replica)),
+      ...selectSurplus({ sessions: replica.sessions, getIdleMs, getAccount }),
     ];
-    if (sessions.length > 0) void this.expire(node, sessions);
+    if (sessions.length > 0) void this.expire(node, sessions.slice(0, MAX_ENDED_PER_CHECK));
   }
 
   /** Never rejects. Periodic maintenance repeats a failed proposal. */
@@ -106,4 +111,9 @@ export class SessionKeeper implements Duty {
       });
     });
   }
+}
+
+/** Leaves out the leases in a part of a split group: the root decides for all its descendants whether they last. */
+function selectOwn({ features }: Replica, sessions: readonly Session[]): readonly Session[] {
+  return features.ownership.isChild ? sessions.filter(({ id }) => isBriefSession(id)) : sessions;
 }

@@ -21,6 +21,11 @@ export class SessionMonitor {
     this.#lastSeenMs.set(session, nowMs);
   }
 
+  /** Returns 0 for a session that {@link expired} has not seen yet. */
+  getIdleMs(session: SessionId, nowMs: number): number {
+    return nowMs - (this.#lastSeenMs.get(session) ?? nowMs);
+  }
+
   forgetAll(): void {
     this.#lastSeenMs.clear();
   }

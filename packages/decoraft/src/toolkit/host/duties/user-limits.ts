@@ -9,6 +9,7 @@ import {
   getCalls,
   getSession,
   getWeight,
+  isBriefSession,
   LEADER_ENTRY_BYTES,
   MAY_HAVE_MOVED,
   NOT_LOGGED,
@@ -37,6 +38,8 @@ const ENTRY_WORK_MS = 0.25;
 const BYTE_WORK_MS = 40 / (1 << 20);
 /** Even a user who may call nothing can open sessions, so they cost more. */
 const SESSION_WORK_MS = 5;
+/** Also bounds the brief sessions that a user can open before the oldest may end: see `surplus-sessions.ts`. */
+const BRIEF_SESSION_WORK_MS = 1;
 /** For a user far above a quota, this many sessions cost the `loggedBytes` of an hour. */
 const SESSIONS_IN_DEBT = 60;
 
@@ -133,9 +136,10 @@ export class SessionQuotas {
     const own = replica.sessions.ofPrincipal(account.id);
     if (proposal.kind === 'open-session') {
       const timeoutMs = Math.min(proposal.timeoutMs, account.quotas.sessionTimeoutMs);
+      if (proposal.isBrief) account.spend(BRIEF_SESSION_WORK_MS);
       // The session of a repeat is already counted.
-      if (replica.tickets.isRepeat(proposal)) return append({ ...proposal, timeoutMs });
-      const held = own.length + replica.sessions.countHeld(account.id);
+      if (proposal.isBrief || replica.tickets.isRepeat(proposal)) return append({ ...proposal, timeoutMs });
+      const held = own.filter(isLease).length + replica.sessions.countHeld(account.id);
       return this.#hold(request, 'sessions', { amount: 1, held }, () => {
         account.spend(SESSION_WORK_MS);
         chargeSessionInDebt(node, account);
@@ -209,7 +213,7 @@ export class SessionQuotas {
   }
 
   /**
-   * Must be called regularly on the leader of a root. Returns the sessions to end, so that a user without one can open
+   * Must be called regularly on the leader of a root. Returns the leases to end, so that a user without one can open
    * one. Shares alone cannot ensure that: the first users may take many sessions while the group is still empty.
    *
    * The users with the most sessions lose their newest (max-min fairness), and nobody loses the only one.
@@ -219,18 +223,20 @@ export class SessionQuotas {
     const maxOpen = room - Math.ceil(room * FREE_SESSIONS_SHARE);
     if (sessions.size <= maxOpen) return [];
     const spare = [...sessions.principals()].flatMap((user) => {
-      const own = sessions.ofPrincipal(user);
-      const account = this.#getAccount(own.at(-1)!.principal!);
+      const own = sessions.ofPrincipal(user).filter(isLease);
+      const account = own.length > 1 && this.#getAccount(own.at(-1)!.principal!);
       return account ? own.map(({ id }, rank) => ({ account, id, rank })).slice(1) : [];
     });
     // `size` includes the sessions that have ended, and are about to be removed.
-    const missing = Math.max(0, [...sessions.alive()].length - maxOpen);
+    const missing = Math.max(0, [...sessions.alive()].filter(isLease).length - maxOpen);
     const displaced = spare.toSorted((left, right) => right.rank - left.rank).slice(0, missing);
     for (const { account, id } of displaced)
       account.logger.log('warn', 'ending a session of a user to make room; raise the limit sessions', { id });
     return displaced.map(({ id }) => id);
   }
 }
+
+const isLease = ({ id }: Session): boolean => !isBriefSession(id);
 
 /**
  * The end of each session may add data to single machines, and no quota refuses that. A user far above a

@@ -4,6 +4,7 @@ import {
   getCalls,
   getSession,
   IMPORT_MACHINE,
+  isBriefSession,
   MAX_BATCH_ARGUMENT_BYTES,
   OPERATOR_MACHINE,
   type Proposal,
@@ -18,6 +19,7 @@ import type { SessionKeeper } from '../duties/session-keeper.js';
 import type { SessionQuotas } from '../duties/user-limits.js';
 import type { SpaceQuota } from '../duties/space-quota.js';
 import type { RaftNode } from '../node/raft-node.js';
+import { mustSeal } from './lease-checks.js';
 import type { SessionSequencer } from './session-sequencer.js';
 
 /** Allows for the difference between the wall clocks of two nodes. */
@@ -86,7 +88,7 @@ export function listCommandChecks(parts: Parts): CommandChecks {
       sampleSpace(parts),
     ],
     calls: [checkAccessAndArguments(parts), checkQuarantine(parts), checkDuties(parts), checkSpace(parts)],
-    append: [checkQuotas(parts), keepSessionAlive(parts), checkOrder(parts)],
+    append: [checkQuotas(parts), keepSessionAlive(parts), sealBriefSession, checkOrder(parts)],
   };
 }
 
@@ -99,8 +101,12 @@ function checkDisk({ disk }: Parts): RequestCheck {
 
 function checkOwnership({ node, proposal }: CommandRequest): void {
   const { ownership } = node.replica.features;
-  if (!('origin' in proposal)) ownership.assertRoot('open or close sessions');
-  ownership.assertReady(getSession(proposal));
+  const session = getSession(proposal);
+  const isBrief = proposal.kind === 'open-session' ? proposal.isBrief : isBriefSession(session!);
+  if (!isBrief && proposal.kind === 'close-session') ownership.assertRoot('open or close sessions');
+  ownership.assertReady(session);
+  // After the readiness, because a client gives up its brief sessions for good at this error.
+  if (!isBrief && proposal.kind === 'open-session') ownership.assertRoot('open or close sessions');
   if (proposal.kind === 'command') ownership.assertNotFrozen();
 }
 
@@ -253,6 +259,16 @@ function keepSessionAlive({ group, sessions }: Parts): AppendCheck {
     if ('origin' in proposal && !findConsumerRefusal(node.replica, proposal.origin.session, context, group))
       sessions.touch(proposal.origin.session);
     return next(request, proposal);
+  };
+}
+
+/** The request itself follows the seal, because the replicas may still have replies to its first commands. */
+function sealBriefSession(next: Append): Append {
+  return (request, proposal) => {
+    const { proposer, replica } = request.node;
+    if (!mustSeal(replica, proposal)) return next(request, proposal);
+    const sealing = proposer.proposeOwn({ kind: 'seal-session', session: getSession(proposal)! });
+    return sealing.then(() => next(request, proposal));
   };
 }
 

@@ -21,10 +21,12 @@ import {
   type Proposal,
   type Reply,
   type SessionId,
+  toSessionId,
 } from '../../protocol/index.js';
 import {
   type CallContext,
   createNoTimeError,
+  decodeValue,
   encodeValue,
   getMaxWaitMs,
   LONG_SLICE_MS,
@@ -39,6 +41,7 @@ import { getLeaderNode, getStartedNode, type GroupHost } from '../node/group-hos
 import type { RaftNode } from '../node/raft-node.js';
 import type { Append, CommandChecks, CommandRequest, Findings } from './command-checks.js';
 import type { LeaderForwarder } from './leader-forwarder.js';
+import { grantsBriefSession } from './lease-checks.js';
 import { LogBudget, type Sender } from './log-budget.js';
 import { maskBug } from './masked-replies.js';
 import { createOutOfOrderError } from './session-sequencer.js';
@@ -122,7 +125,7 @@ export class CommandService implements Duty {
     const { whenSwitched } = this.#options.upgrades;
     if (whenSwitched) return whenSwitched.then(() => this.proposeHere(payload, call));
     checkRequestBytes(payload.length, this.#options.maxMessageBytes);
-    const request = { node, context: call, proposal: decodeClientProposal(payload), payload };
+    const request = decodeRequest(node, call, payload);
     const foreign = findForeignSessionError(node.cluster, call);
     if (foreign) {
       // Unlike an error, a response names this cluster.
@@ -217,7 +220,7 @@ export class CommandService implements Duty {
 
   /**
    * Appends the opening of a session and its first commands as neighbouring entries, which commit together. The ID
-   * of a session is the index of its entry. If that entry opens no session, the commands find none, and do not
+   * of a session follows from the index of its entry. If that entry opens no session, the commands find none, and do not
    * run. No log can contain the commands after another entry (§5.3).
    */
   async #openWithCommands(
@@ -226,14 +229,17 @@ export class CommandService implements Duty {
   ): Promise<Uint8Array> {
     const { context, node } = request;
     const { calls, cluster } = first!;
-    const session = (node.proposer.flush() + 1) as SessionId;
+    const index = node.proposer.flush() + 1;
+    const session = toSessionId(index, opening.isBrief);
     const applying = this.#append(request, opening);
-    const isAppended = node.proposer.flush() === session;
+    const isAppended = node.proposer.flush() === index;
     const mayRun =
       isAppended && calls.length <= MAX_FIRST_CALLS && (cluster === 0 || cluster === node.cluster);
     const running = mayRun ? this.#appendFirst(request, session, calls) : undefined;
     const [opened, ran] = await Promise.all([applying, running]);
-    const isNew = opened.outcome.kind === 'value' && opened.outcome.value.length === 0;
+    const { outcome } = opened;
+    const isNew =
+      outcome.kind === 'value' && (outcome.value.length === 0 || decodeValue(outcome.value) === session);
     const own = ran ? (ran.replies ?? [ran]) : refuseCalls(calls.slice(0, 1), new Map());
     // After a repeated ticket, the client fetches the replies from the earlier session.
     return encodeReplies(node, context, isNew ? [opened, ...own] : [opened]);
@@ -250,6 +256,7 @@ export class CommandService implements Duty {
   ): Promise<Applied | undefined> {
     const proposal = { kind: 'command', origin: { session, sequence: 1, acknowledged: 0 }, calls } as const;
     const request = { node, context, proposal, payload: encodeProposal(proposal), isOpening: true };
+    const lastIndex = node.proposer.flush();
     let isAppended = false;
     try {
       for (const check of this.#options.checks.request) check(request);
@@ -258,7 +265,7 @@ export class CommandService implements Duty {
       if (this.#budget.countAllowed(getSender(context, session), getCalls(checked)) < calls.length)
         return undefined;
       const applying = this.#append(request, checked);
-      isAppended = node.proposer.flush() > session;
+      isAppended = node.proposer.flush() > lastIndex;
       return await applying;
     } catch (thrown) {
       if (isAppended) throw thrown;
@@ -345,6 +352,15 @@ export class CommandService implements Duty {
       this.#budget.add(getSender(context, valid.origin.session), valid.calls, applying);
     return applying;
   }
+}
+
+/** Turns the request for a brief session into one for a lease, unless the group grants it. */
+function decodeRequest(node: RaftNode, context: CallContext, payload: Uint8Array): CommandRequest {
+  const proposal = decodeClientProposal(payload);
+  if (proposal.kind !== 'open-session' || !proposal.isBrief || grantsBriefSession(node.replica, proposal))
+    return { node, context, proposal, payload };
+  const forLease = { ...proposal, isBrief: false };
+  return { node, context, proposal: forLease, payload: encodeProposal(forLease) };
 }
 
 const getSender = ({ caller }: CallContext, session: SessionId): Sender => caller?.account ?? session;

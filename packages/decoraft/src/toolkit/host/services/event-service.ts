@@ -4,6 +4,7 @@ import {
   decodeSessionPositions,
   encodeSessionTimeout,
   GROUP_METHOD,
+  isBriefSession,
   type SessionId,
   type SessionPositions,
 } from '../../protocol/index.js';
@@ -65,7 +66,8 @@ export class EventService {
     await this.#checkSession(node, session, call);
     const refusal = findConsumerRefusal(node.replica, session, call, this.#host.group);
     if (refusal) throw refusal;
-    this.#options.sessions.touch(session);
+    // With heartbeats, a user could keep any number of brief sessions.
+    if (!isBriefSession(session)) this.#options.sessions.touch(session);
     const { term } = node.state;
     const acknowledge = () => node.events.acknowledge(session, positions, call.caller?.account);
     if (positions.length > 0 && (await measureWhenReady(call, acknowledge)))

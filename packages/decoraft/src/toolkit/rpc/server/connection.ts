@@ -418,14 +418,17 @@ export class ServerConnection implements ConnectionEvents {
     else if (!this.#hasEnded) this.#sendHello(identified);
   }
 
-  #sendHello({ expiresAtMs, limits }: IdentifiedConnection, principalId?: string): void {
+  #sendHello(
+    { expiresAtMs, limits }: IdentifiedConnection,
+    first?: Pick<Hello, 'principalId' | 'routes'>,
+  ): void {
     this.#isAuthenticating = false;
     const { clock } = this.#scope;
     const expiresInMs = expiresAtMs === Infinity ? undefined : Math.max(1, expiresAtMs - clock.now());
     writeHello(
       this.#batcher,
       { ...limits, maxMessageBytes: this.#maxMessageBytes },
-      { expiresInMs, hasPulses: this.#hasPulses, principalId, timeMs: clock.now() },
+      { ...first, expiresInMs, hasPulses: this.#hasPulses, timeMs: clock.now() },
     );
     this.#batcher.flush();
   }
@@ -441,7 +444,7 @@ export class ServerConnection implements ConnectionEvents {
     this.#memberChanges = memberChanges;
   }
 
-  #open({ maxMessageBytes, token }: Hello, identified: IdentifiedConnection): void {
+  #open({ maxMessageBytes, takesRoutes, token }: Hello, identified: IdentifiedConnection): void {
     const { clock, limits } = this.#scope;
     this.#helloTimer.cancel();
     this.#identified = identified;
@@ -466,7 +469,10 @@ export class ServerConnection implements ConnectionEvents {
       pulse: this.#hasPulses ? () => this.#sendPulse() : undefined,
       onDead: (silentMs) => this.end(CloseCode.policyViolation, `silent for ${silentMs} ms`),
     });
-    this.#sendHello(identified, token ? identified.caller?.principal.id : undefined);
+    this.#sendHello(identified, {
+      principalId: token ? identified.caller?.principal.id : undefined,
+      routes: takesRoutes ? this.#scope.getRoutes?.() : undefined,
+    });
     if (this.#scope.isDraining) writeBare(this.#batcher, 'goodbye');
   }
 

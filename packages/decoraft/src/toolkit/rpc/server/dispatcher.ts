@@ -75,6 +75,8 @@ export interface ServerScope {
   readonly isDraining: boolean;
   /** Counts the calls of `RpcServer.reportMemberChange`. */
   memberChanges: number;
+  /** See `RpcServer.setRoutes`. */
+  getRoutes?: () => Uint8Array | undefined;
   /** Called for every handler that may read context variables. */
   readonly handlerWrapper: HandlerWrapper | undefined;
   /** Called when a connection has no pending requests left. */

@@ -433,6 +433,16 @@ export class RpcServer {
     this.#scope.memberChanges += 1;
   }
 
+  /**
+   * Adds bytes to the hello of each new connection, from which a client learns the parts of split groups.
+   *
+   * @param getRoutes Must be fast, and must not throw.
+   * @internal
+   */
+  setRoutes(getRoutes: () => Uint8Array | undefined): void {
+    this.#scope.getRoutes = getRoutes;
+  }
+
   /** @internal */
   callLocally(call: LocalCall): Promise<Uint8Array> {
     return callLocally(this.#scope, call);

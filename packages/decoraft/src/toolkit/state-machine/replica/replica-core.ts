@@ -12,6 +12,7 @@ import {
   type Call,
   type CommandProposal,
   getSession,
+  isBriefSession,
   isWorkflow,
   type MachineHash,
   MAY_HAVE_MOVED,
@@ -23,6 +24,7 @@ import {
   type SessionId,
   type SubscribeProposal,
   type SubscriptionId,
+  toSessionId,
   type UpgradeMachinesProposal,
 } from '../../protocol/index.js';
 import { type CacheBudget, GroupRows, type RowImport } from '../../rows/index.js';
@@ -171,6 +173,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
     this.digest.section,
     this.cursorKey.section,
     this.indexOffset.section,
+    this.sessions.section,
   ];
 
   // The code that reads and changes it.
@@ -740,11 +743,13 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
     return { index, term, outcome: toErrorOutcome(this.codec, thrown) };
   }
 
-  #openSession(id: SessionId, proposal: OpenSessionProposal): Outcome {
+  #openSession(index: number, proposal: OpenSessionProposal): Outcome {
     const earlier = this.tickets.findSession(proposal);
     if (earlier !== undefined) return { kind: 'value', value: this.codec.encode(earlier) };
+    const id = toSessionId(index, proposal.isBrief && this.semantics.sessions.mayBeBrief);
     const session = this.sessions.open(id, proposal, this.#principal);
     this.tickets.record(id, proposal);
+    if (isBriefSession(id)) return { kind: 'value', value: this.codec.encode(id) };
     for (const feature of this.features.all) feature.sessionOpened?.(session);
     return EMPTY_OUTCOME;
   }
@@ -754,11 +759,14 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
     const reply = (outcome: Outcome): Reply => ({ index, term, outcome });
     switch (proposal.kind) {
       case 'open-session':
-        return reply(this.#openSession(index as SessionId, proposal));
+        return reply(this.#openSession(index, proposal));
       case 'close-session':
         return reply(yield* this.#endSessions([proposal.session]));
       case 'expire-sessions':
         return reply(yield* this.#endSessions(proposal.sessions));
+      case 'seal-session':
+        this.sessions.seal(proposal.session);
+        return reply(EMPTY_OUTCOME);
       case 'subscribe':
         return yield* this.calls.step(() =>
           this.sessions.once(proposal.origin, () =>
@@ -846,14 +854,22 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
     if (!this.features.ownership.isReady) return;
     let left = limit;
     for (let session = this.sessions.firstEnded; session && left > 0; session = this.sessions.firstEnded) {
+      if (isBriefSession(session.id)) {
+        this.#removeSession(session.id);
+        continue;
+      }
       left -= this.subscriptions.removeSession(session.id, left);
       if (left === 0) return;
       this.effects.addNotices([{ kind: 'session-over', session: session.id }]);
       if (!(yield* this.commands.endSession(session, left))) return;
-      this.sessions.removeEnded(session.id);
-      this.tickets.sessionRemoved(session.id);
+      this.#removeSession(session.id);
       for (const feature of this.features.all) feature.sessionRemoved?.(session.id);
       left -= this.semantics.dueWork.perSession;
     }
+  }
+
+  #removeSession(id: SessionId): void {
+    this.sessions.removeEnded(id);
+    this.tickets.sessionRemoved(id);
   }
 }

@@ -39,6 +39,8 @@ export const VERSION_1 = {
     reserved: 1_000,
     /** The number of tickets that are kept after their sessions have ended. */
     maxEndedTickets: 4_096,
+    /** See `protocol/brief-sessions.ts`. */
+    mayBeBrief: false,
   },
 
   timers: {

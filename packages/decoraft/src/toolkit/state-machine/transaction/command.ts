@@ -1,6 +1,6 @@
 /** The one object of a command, and its part for each instance. `pipeline.ts` has the overview. */
 import { ANONYMOUS, copyPrincipal, DecoraftError, type LoggedPrincipal, NO_BYTES } from '../../base/index.js';
-import type { Operation, OperationId, SessionId } from '../../protocol/index.js';
+import { isBriefSession, type Operation, type OperationId, type SessionId } from '../../protocol/index.js';
 import type { CommandContext, Running } from '../api/machine.js';
 import { Digest } from '../fields/digest.js';
 import type { CommandCause, Message } from '../replica/common/delivery.js';
@@ -78,6 +78,7 @@ export class Command implements ObstructedCommand, InstanceCall, UserCall {
   debt: Shortage | undefined;
   cleanup: ObstructedCommand['cleanup'];
   nextPayer: string | undefined;
+  needsLease = false;
   canRollBack = true;
   /** False if the command has failed before its instance was awake. */
   hasBegun = false;
@@ -153,6 +154,11 @@ export class Command implements ObstructedCommand, InstanceCall, UserCall {
   /** Created on first use: most commands never read it. */
   get context(): CommandContext {
     return (this.#context ??= createContext(this));
+  }
+
+  /** The leader has checked the commands that cannot roll back: see `host/services/lease-checks.ts`. */
+  get isInBriefSession(): boolean {
+    return this.session !== undefined && isBriefSession(this.session) && this.canRollBack;
   }
 
   /** @param call The first command on the instance. */
@@ -279,9 +285,15 @@ export class InstanceChange implements Running, NotifyingCommand {
   }
 }
 
-function createContext(position: CommandPosition): CommandContext {
-  const { index, indexOffset, ordinal, session, term, time } = position;
-  const principal = copyPrincipal(position.principal ?? ANONYMOUS);
-  const { random, randomUUID } = position.semantics.commands.createRandom(position.seed, index, ordinal);
-  return { index: index + indexOffset, ordinal, term, time, session, principal, random, randomUUID };
+function createContext(command: Command): CommandContext {
+  const { index, indexOffset, ordinal, session, term, time } = command;
+  const principal = copyPrincipal(command.principal ?? ANONYMOUS);
+  const { random, randomUUID } = command.semantics.commands.createRandom(command.seed, index, ordinal);
+  const context = { index: index + indexOffset, ordinal, term, time, session, principal, random, randomUUID };
+  if (!command.isInBriefSession) return context;
+  const readSession = (): SessionId | undefined => {
+    command.needsLease = true;
+    return session;
+  };
+  return Object.defineProperty(context, 'session', { get: readSession });
 }

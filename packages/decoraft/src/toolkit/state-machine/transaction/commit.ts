@@ -1,5 +1,6 @@
 /** The steps that follow the method of a command, in their order. Each only reads its {@link Command}. */
 import { rethrowFault } from '../../base/index.js';
+import { createLeaseError } from '../../protocol/index.js';
 import { createFieldsContext } from '../fields/structured-clone.js';
 import { findRealm, runInContext } from '../realm/realm.js';
 import { createGetterSources } from '../realm/sources.js';
@@ -44,6 +45,8 @@ export function prepare(command: Command): void {
     if (change === first) prepareFields(change);
     else prepareInOwnRealm(change);
   }
+  // A getter of a stored object may have read the session.
+  if (command.needsLease) throw createLeaseError();
   assertNoLostChanges(command);
   checkCharges(command);
   command.rows.assertUnique();

@@ -22,6 +22,7 @@ import type {
   Holder,
   SystemCalls,
 } from '../../replica/registry/seams.js';
+import { needsLease } from '../../replica/sessions/sessions.js';
 import { createKeysTable } from './keys-table.js';
 import { KeptKeys, MAX_TRIVIAL_RESULT_BYTES } from './idempotency-keys.js';
 
@@ -82,6 +83,7 @@ export class KeyedCommands implements ReplicaFeature {
       const first = this.state.find(command, codec);
       if (first) return first;
       const outcome = commands.run(keyed.call, session, principal);
+      if (session !== undefined && needsLease(outcome, session)) return outcome;
       const entity = this.#findSource(keyed.call, outcome);
       this.change((keys) => keys.keep(command, outcome, codec, entity), position);
       return outcome;

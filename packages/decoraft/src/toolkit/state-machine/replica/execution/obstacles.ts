@@ -16,6 +16,7 @@
  * - **`sessionEnded()`** runs again at a later entry if a nested call has failed for that reason.
  */
 import { DecoraftError } from '../../../base/index.js';
+import { createLeaseError } from '../../../protocol/index.js';
 import { type Shortage, ShortageError } from '../common/shortage.js';
 import type { CommandPosition } from '../common/position.js';
 
@@ -30,6 +31,8 @@ export interface ObstructedCommand extends CommandPosition {
   transientError: DecoraftError | undefined;
   /** Set if the group has no room for the messages or timers of the command. */
   shortage: Shortage | undefined;
+  /** Set if the command relies on its session, which is brief. It is then rolled back, and repeated in a lease. */
+  needsLease?: boolean;
   /** Set if the command sends messages for a user above its quotas: see `GroupLedger.findDebt`. */
   debt: Shortage | undefined;
   /**
@@ -74,9 +77,11 @@ export function isTransient({ transientError }: ObstructedCommand, thrown: unkno
 /** Returns the error with which the command fails, whatever its method has returned or thrown. */
 export function findObstacle({
   cause,
+  needsLease,
   shortage,
   transientError,
 }: ObstructedCommand): DecoraftError | undefined {
+  if (needsLease) return createLeaseError();
   if (transientError && (cause === 'message' || cause === 'timer')) return transientError;
   return shortage && new ShortageError(shortage);
 }

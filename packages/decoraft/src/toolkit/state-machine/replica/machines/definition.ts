@@ -147,14 +147,18 @@ export function getOperations(machine: StateMachine): OperationTable {
  * may list some of them in its static `$optionalSessions`, each with a function that decides by the arguments.
  *
  * @param machine The instance that was registered, not that of a release.
- * @param args Must fit the parameters of the command, but any of them may be missing.
+ * @param readArguments Its result must fit the parameters of the command, but any of them may be missing.
  */
-export function needsSession(machine: StateMachine, command: string, args: readonly unknown[]): boolean {
+export function needsSession(
+  machine: StateMachine,
+  command: string,
+  readArguments: () => readonly unknown[],
+): boolean {
   if (!getDefinition(machine.constructor).sessionCommands?.includes(command)) return false;
   const { $optionalSessions: conditions } = machine.constructor as {
     $optionalSessions?: Readonly<Record<string, (args: readonly unknown[]) => boolean>>;
   };
-  return conditions?.[command]?.(args) ?? true;
+  return conditions?.[command]?.(readArguments()) ?? true;
 }
 
 /** @throws DecoraftError `InvalidArgument` if the instance may have received arguments that were not noted. */

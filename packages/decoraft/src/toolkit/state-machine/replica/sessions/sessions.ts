@@ -7,15 +7,19 @@ import {
   SequenceMap,
 } from '../../../base/index.js';
 import {
+  createLeaseError,
   DEFAULT_GROUP_LIMITS,
   type GroupLimits,
+  isBriefSession,
   type OpenSessionProposal,
+  type Outcome,
   type Reply,
   type RequestId,
   type SessionId,
   type SetGroupLimitsProposal,
 } from '../../../protocol/index.js';
 import type { SemanticsSource } from '../../semantics/versions.js';
+import { createSection, type Section } from '../common/sections.js';
 
 /** The limits that the group has committed. Part of the replicated state: only `apply` changes them. */
 export class AgreedLimits {
@@ -79,11 +83,20 @@ type MayRelease = (principal: LoggedPrincipal | undefined) => boolean;
 
 /**
  * The sessions of a group with their cached replies, which make retries safe (thesis §6.3). Part of the
- * replicated state: only `apply` changes it.
+ * replicated state: only `apply` changes it. `protocol/brief-sessions.ts` explains the two kinds.
  */
 export class Sessions {
+  readonly section: Section = createSection<readonly SessionId[]>({
+    name: 'sealed-sessions',
+    save: () => (this.#sealed.size > 0 ? [...this.#sealed] : undefined),
+    restore: (sealed) => (this.#sealed = new Set(sealed)),
+  });
   readonly #core: LimitsSource;
-  readonly #sessions = new Map<SessionId, Session>();
+  /** Each kind has its own map, so that both stay sorted by ID: a part receives its leases from another log. */
+  readonly #leases = new Map<SessionId, Session>();
+  readonly #brief = new Map<SessionId, Session>();
+  /** The brief sessions that run no further request. */
+  #sealed = new Set<SessionId>();
   /** The sessions that have not ended, by the ID of their principal. */
   readonly #byPrincipal = new Map<string, Set<Session>>();
   /** Ended sessions that still hold subscriptions or items in machines. */
@@ -97,11 +110,12 @@ export class Sessions {
     this.#core = core;
   }
 
-  /** @throws DecoraftError `Overloaded` if the group's limit of sessions is reached. */
+  /** @throws DecoraftError `Overloaded` if the group's limit of leases is reached. */
   open(id: SessionId, { isReserved, timeoutMs }: OpenSessionProposal, principal?: LoggedPrincipal): Session {
     const { sessions: limit } = this.#core.limits.current;
     const mayUseReserve = isReserved && (principal?.roles.includes(ADMIN_ROLE) ?? true);
-    if (this.#sessions.size >= limit + (mayUseReserve ? this.#core.semantics.sessions.reserved : 0)) {
+    const reserved = mayUseReserve ? this.#core.semantics.sessions.reserved : 0;
+    if (!isBriefSession(id) && this.size >= limit + reserved) {
       throw new DecoraftError(
         'Overloaded',
         `the group has reached its limit of ${limit} sessions; close some, or raise the limit \`sessions\``,
@@ -122,14 +136,31 @@ export class Sessions {
       replyBytes: 0,
       ...(principal && { principal }),
     };
-    this.#sessions.set(id, session);
+    this.#getMap(id).set(id, session);
     this.#addToPrincipal(session);
     return session;
   }
 
-  /** The number of sessions that count towards the group's limit. */
+  #getMap(id: SessionId): Map<SessionId, Session> {
+    return isBriefSession(id) ? this.#brief : this.#leases;
+  }
+
+  /** The number of leases, which count towards the group's limit. */
   get size(): number {
-    return this.#sessions.size;
+    return this.#leases.size;
+  }
+
+  get briefCount(): number {
+    return this.#brief.size;
+  }
+
+  /** Makes a brief session refuse all requests that it has not run. */
+  seal(id: SessionId): void {
+    if (this.#brief.has(id)) this.#sealed.add(id);
+  }
+
+  isSealed(id: SessionId): boolean {
+    return this.#sealed.has(id);
   }
 
   /** The sessions of a principal that have not ended, by ID. */
@@ -160,7 +191,7 @@ export class Sessions {
   }
 
   get(id: SessionId): Session | undefined {
-    const session = this.#sessions.get(id);
+    const session = this.#getMap(id).get(id);
     return session && hasEnded(session) ? undefined : session;
   }
 
@@ -172,18 +203,25 @@ export class Sessions {
 
   /** All sessions that have not ended. */
   *alive(): Iterable<Session> {
-    for (const session of this.#sessions.values()) if (!hasEnded(session)) yield session;
+    for (const session of this.all()) if (!hasEnded(session)) yield session;
   }
 
-  /** All sessions, including ended ones that are not removed yet. */
-  all(): Iterable<Session> {
-    return this.#sessions.values();
+  /** All sessions by ID, including ended ones that are not removed yet. */
+  *all(): Iterable<Session> {
+    yield* this.#leases.values();
+    yield* this.#brief.values();
+  }
+
+  /** Like {@link all}, without the brief sessions. */
+  leases(): Iterable<Session> {
+    return this.#leases.values();
   }
 
   /** Replaces all sessions. */
   restore(sessions: readonly Session[]): void {
-    this.#sessions.clear();
-    for (const session of sessions) this.#sessions.set(session.id, session);
+    this.#leases.clear();
+    this.#brief.clear();
+    for (const session of sessions) this.#getMap(session.id).set(session.id, session);
     this.#byPrincipal.clear();
     for (const session of this.alive()) this.#addToPrincipal(session);
     this.#ended = createIdHeap();
@@ -196,7 +234,7 @@ export class Sessions {
     const session = this.get(id);
     if (!session) return;
     this.#removeFromPrincipal(session);
-    this.#sessions.set(id, toEnded(session));
+    this.#getMap(id).set(id, toEnded(session));
     this.#ended.push(id);
   }
 
@@ -206,9 +244,9 @@ export class Sessions {
    */
   get firstEnded(): Session | undefined {
     for (; this.#ended.first !== undefined; this.#ended.take()) {
-      const session = this.#sessions.get(this.#ended.first);
+      const session = this.#getMap(this.#ended.first).get(this.#ended.first);
       if (!session) continue;
-      if (this.#mayRelease(session.principal)) return session;
+      if (isBriefSession(session.id) || this.#mayRelease(session.principal)) return session;
       const { id: user } = session.principal!;
       this.#held.set(user, [...(this.#held.get(user) ?? []), session.id]);
     }
@@ -228,7 +266,8 @@ export class Sessions {
 
   /** Removes an ended session after it has released everything. */
   removeEnded(id: SessionId): void {
-    this.#sessions.delete(id);
+    this.#getMap(id).delete(id);
+    this.#sealed.delete(id);
   }
 
   /**
@@ -236,8 +275,8 @@ export class Sessions {
    * calls return the cached reply. If this method or `execute` throws, nothing is cached and the request can
    * be retried.
    *
-   * @throws DecoraftError `SessionExpired` if the session does not exist, `Overloaded` if it has too many
-   *   unacknowledged replies, `Unavailable` if an earlier request is missing, `InvalidArgument` if the reply
+   * @throws DecoraftError `SessionExpired` if the session does not exist or is sealed, `Overloaded` if it has too
+   *   many unacknowledged replies, `Unavailable` if an earlier request is missing, `InvalidArgument` if the reply
    *   was already acknowledged.
    */
   once(origin: RequestId, execute: () => Reply): Reply {
@@ -263,6 +302,7 @@ export class Sessions {
         `the reply to request ${origin.sequence} was already acknowledged`,
       );
     }
+    if (this.#sealed.has(session.id)) throw createLeaseError();
     this.#assertAcceptable(session, origin);
     return { session, reply: undefined };
   }
@@ -271,6 +311,10 @@ export class Sessions {
   keepReply(session: Session, sequence: number, reply: Reply): Reply {
     // The table changed after the leader's check. The client repeats the request with the new contract.
     if (reply.outcome.kind === 'error' && reply.outcome.code === 'SchemaMismatch') return reply;
+    if (needsLease(reply.outcome, session.id)) {
+      this.seal(session.id);
+      return reply;
+    }
     session.replies.set(sequence, reply);
     session.replyBytes += countReplyBytes(reply);
     session.lastApplied = sequence;
@@ -295,6 +339,11 @@ export class Sessions {
 export function checkSequence(sequence: number): void {
   if (Number.isSafeInteger(sequence)) return;
   throw new DecoraftError('InvalidArgument', 'sequence numbers end at 2^53 - 1; open a new session');
+}
+
+/** Whether a command was rolled back because its session is brief. The errors of a method have another code. */
+export function needsLease(outcome: Outcome, session: SessionId): boolean {
+  return outcome.kind === 'error' && outcome.code === 'SessionExpired' && isBriefSession(session);
 }
 
 const createIdHeap = (): Heap<SessionId> => new Heap((left, right) => left < right);

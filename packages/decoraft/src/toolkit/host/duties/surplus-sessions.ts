@@ -1,0 +1,45 @@
+/**
+ * Bounds the brief sessions of a group. No client closes one, so a limit that refused new sessions would refuse a user
+ * who only reloads often. The leader ends the least recently used ones instead.
+ */
+import type { Principal } from '../../base/index.js';
+import { isBriefSession, type SessionId } from '../../protocol/index.js';
+import type { Account } from '../../rpc/index.js';
+import type { Session, Sessions } from '../../state-machine/index.js';
+import { countKeptReplyBytes } from './session-memory.js';
+
+/** Bounds the memory, and the time in which a snapshot encodes its head. */
+const MAX_BRIEF_SESSIONS = 20_000;
+/** A client that lacks a reply repeats its request sooner, and must then find its session. */
+const MIN_IDLE_MS = 5_000;
+/** The part of the quota `keptBytes` for replies in idle sessions. The rest stays free for new commands. */
+const KEPT_BYTES_SHARE = 1 / 2;
+
+export interface SurplusOptions {
+  readonly sessions: Sessions;
+  /** Returns the time since the last request of a session. */
+  readonly getIdleMs: (session: SessionId) => number;
+  readonly getAccount: (principal: Principal) => Account | undefined;
+}
+
+/** Returns the idle brief sessions above the quotas of their users, and above the limit of the group. */
+export function selectSurplus({ getAccount, getIdleMs, sessions }: SurplusOptions): readonly SessionId[] {
+  const sortByUse = (all: readonly Session[]): readonly Session[] =>
+    all.toSorted((left, right) => getIdleMs(left.id) - getIdleMs(right.id));
+  const surplus = new Set<Session>();
+  for (const user of sessions.principals()) {
+    const own = sessions.ofPrincipal(user).filter(({ id }) => isBriefSession(id));
+    const quotas = own.length > 1 ? getAccount(own.at(-1)!.principal!)?.quotas : undefined;
+    if (!quotas) continue;
+    let bytes = 0;
+    for (const [rank, session] of sortByUse(own).entries()) {
+      bytes += countKeptReplyBytes([session]);
+      if (rank >= quotas.sessions || bytes > KEPT_BYTES_SHARE * quotas.keptBytes) surplus.add(session);
+    }
+  }
+  if (sessions.briefCount - surplus.size > MAX_BRIEF_SESSIONS) {
+    const others = [...sessions.alive()].filter((one) => isBriefSession(one.id) && !surplus.has(one));
+    for (const session of sortByUse(others).slice(MAX_BRIEF_SESSIONS)) surplus.add(session);
+  }
+  return Array.from(surplus, ({ id }) => id).filter((id) => getIdleMs(id) >= MIN_IDLE_MS);
+}
