@@ -1,82 +1,104 @@
 /**
- * `npm run bench -- teams [--nodes 3,6,12] [--rate 40] [--seconds 15] [--warm-up 2000]`
+ * `npm run bench -- teams [--nodes 3,6,12] [--count 600] [--rounds 3] [--warm-up 2000] [--endurance 0]`
  *
- * Runs the React starter on new clusters, with one part for every three nodes. For each size, it reports the work of
- * each node for an edit and for a visit, without its idle work. `--rate` is the number of edits per second in the whole
- * cluster, and `--warm-up` that of the earlier edits in each part. Needs Linux.
+ * Runs the React starter on new clusters, with one part for every three nodes, and pages on all nodes. For each size, it
+ * reports the work of the nodes for a login, a visit with its login, and an edit, without their idle work. `--warm-up`
+ * is the number of earlier visits for each part. `--endurance` adds so many visits, and prints the memory. Needs Linux.
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { callEach } from '../state/rig.js';
-import { Pace } from '../support/pace.js';
 import { rounded } from '../support/rounded.js';
 import { buildStarter, type Counters, mapCounters, type Measurement, NODES_PER_PART, Site } from './site.js';
 import { Users } from './users.js';
 
+const STEPS = ['login', 'visit', 'edit'] as const;
+const CALLERS = 16;
 const IDLE_MS = 8_000;
-const VISITS_PER_SECOND = 5;
-const WARM_UP_VISITS = 60;
-const WARM_UP_CALLERS = 12;
+/** A measurement includes the work that its steps leave for later, such as the results of live queries. */
+const SETTLE_MS = 1_100;
+const ENDURANCE_SAMPLES = 10;
 
 const { values } = parseArgs({
   options: {
     nodes: { type: 'string', default: '3,6,12' },
-    rate: { type: 'string', default: '40' },
-    seconds: { type: 'string', default: '15' },
+    count: { type: 'string', default: '600' },
+    rounds: { type: 'string', default: '3' },
     'warm-up': { type: 'string', default: '2000' },
+    endurance: { type: 'string', default: '0' },
   },
 });
-const durationMs = 1_000 * Number(values.seconds);
 
 const starter = await buildStarter();
-const sizes: { readonly nodes: number; readonly mean: number; readonly busiest: number }[] = [];
-for (const nodes of values.nodes.split(',').map(Number)) {
-  const cpuMs = (await measureSize(nodes)).map((counters) => counters.cpuMs);
-  sizes.push({ nodes, mean: cpuMs.reduce((sum, each) => sum + each) / nodes, busiest: Math.max(...cpuMs) });
-}
-const first = sizes[0]!;
-console.log('Milliseconds of CPU per edit and node, and their ratios to the first row');
-console.table(
-  sizes.map((size) =>
-    rounded({ ...size, meanRatio: size.mean / first.mean, busiestRatio: size.busiest / first.busiest }),
-  ),
-);
+const totals = [];
+for (const nodes of values.nodes.split(',').map(Number)) totals.push(...(await measureSize(nodes)));
+console.log('Milliseconds of CPU on all nodes together, and on the busiest');
+console.table(totals.map(rounded));
 
-/** Prints the work of each node, and returns that for an edit. */
-async function measureSize(nodeCount: number): Promise<readonly Counters[]> {
+/** Prints the work of each node for a visit, and returns the totals of each step. */
+async function measureSize(nodes: number) {
   await using site = new Site(starter);
-  report(`starting ${nodeCount} nodes`);
-  await site.start(nodeCount);
+  report(`starting ${nodes} nodes`);
+  await site.start(nodes);
   report('creating the teams');
   const users = await Users.create(site);
-  const warmUpEdits = (Number(values['warm-up']) * nodeCount) / NODES_PER_PART;
   report('warming up');
-  await callEach(0, WARM_UP_VISITS, 1, users.visit);
-  await callEach(0, warmUpEdits, WARM_UP_CALLERS, users.edit);
+  await callEach(0, (Number(values['warm-up']) * nodes) / NODES_PER_PART, CALLERS, users.visit);
   report('measuring');
-  const edits = await site.measure(() => repeat(users.edit, Number(values.rate), durationMs));
-  const visits = await site.measure(() => repeat(users.visit, VISITS_PER_SECOND, durationMs / 2));
+  await pause(3 * SETTLE_MS);
   const idle = await site.measure(() => pause(IDLE_MS, 0));
-  await users.finish();
-
-  const getWork = ({ byNode, count, seconds }: Measurement, at: number): Counters =>
-    mapCounters((name) => (byNode[at]![name] - (idle.byNode[at]![name] * seconds) / idle.seconds) / count);
-  const roles = await site.describeRoles(users.visitedTeam);
-  const rows = site.nodes.map(({ id }, at) => {
-    const { cpuMs: visitMs, entries: visitEntries } = getWork(visits, at);
-    const idleMs = idle.byNode[at]!.cpuMs / idle.seconds;
-    return [id, rounded({ roles: roles[at], ...getWork(edits, at), visitMs, visitEntries, idleMs })];
+  const rounds = [];
+  for (let left = Number(values.rounds); left > 0; left--)
+    for (const step of STEPS) rounds.push({ step, byNode: await measureStep(site, users[step], idle) });
+  const medians = STEPS.map((step) => {
+    const own = rounds.filter((round) => round.step === step);
+    return own.toSorted((left, right) => sumCpuMs(left.byNode) - sumCpuMs(right.byNode))[own.length >> 1]!;
   });
-  console.log(`${nodeCount} nodes: the work for an edit, for a visit through n1, and for an idle second`);
-  console.table(Object.fromEntries(rows));
-  return site.nodes.map((_, at) => getWork(edits, at));
+  const roles = await site.describeRoles();
+  const visit = medians[STEPS.indexOf('visit')]!.byNode;
+  console.log(`${nodes} nodes: the work for a visit, and for an idle second`);
+  console.table(
+    visit.map((work, at) =>
+      rounded({ roles: roles[at], ...work, idleMs: idle.byNode[at]!.cpuMs / idle.seconds }),
+    ),
+  );
+  if (Number(values.endurance) > 0) await endure(site, users, Number(values.endurance));
+  await users.finish();
+  return medians.map(({ byNode, step }) => {
+    return { nodes, step, allMs: sumCpuMs(byNode), busiestMs: Math.max(...byNode.map(({ cpuMs }) => cpuMs)) };
+  });
+}
+
+/** Returns the work of each node for one step. */
+async function measureStep(
+  site: Site,
+  step: (number: number) => Promise<void>,
+  idle: Measurement,
+): Promise<readonly Counters[]> {
+  const { byNode, count, seconds } = await site.measure(async () => {
+    await callEach(0, Number(values.count), CALLERS, step);
+    return pause(SETTLE_MS, Number(values.count));
+  });
+  return byNode.map((work, at) =>
+    mapCounters((name) => (work[name] - (idle.byNode[at]![name] * seconds) / idle.seconds) / count),
+  );
+}
+
+/** Throws if a visit is refused. */
+async function endure(site: Site, users: Users, count: number): Promise<void> {
+  const visits = Math.ceil(count / ENDURANCE_SAMPLES);
+  for (let sample = 1; sample <= ENDURANCE_SAMPLES; sample++) {
+    const startMs = performance.now();
+    await callEach(0, visits, CALLERS, users.visit);
+    const rate = Math.round((1_000 * visits) / (performance.now() - startMs));
+    report(`${sample * visits} visits, ${rate} a second; MB of each node: ${site.listMemoryMb().join(' ')}`);
+  }
+}
+
+function sumCpuMs(byNode: readonly Counters[]): number {
+  return byNode.reduce((sum, { cpuMs }) => sum + cpuMs, 0);
 }
 
 function report(step: string): void {
   console.log(`${Math.round(process.uptime())} s: ${step}`);
-}
-
-/** Returns the number of actions. */
-async function repeat(action: (number: number) => Promise<void>, perSecond: number, forMs: number) {
-  return (await new Pace(perSecond, action).whileRunning(() => pause(forMs))).length;
 }

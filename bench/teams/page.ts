@@ -1,7 +1,7 @@
+import { createHmac, randomBytes } from 'node:crypto';
 import { EventEmitter, once } from 'node:events';
 import { pathToFileURL } from 'node:url';
 import { type CallOptions, type Cluster, connect, type LiveQuery } from 'decoraft/client';
-import { createToken } from 'decoraft/server';
 import type { Site, SiteNode } from './site.js';
 
 export const LIST_LENGTH = 50;
@@ -29,7 +29,19 @@ interface App {
   };
 }
 
-/** The starter's page in one browser: a token, a connection to one web server, and three live queries. */
+/** Sends the request with which a page starts, and returns its token. The ID of a user also names her login. */
+export async function logIn({ secret }: Site, { webAddress }: SiteNode, { id }: User): Promise<string> {
+  const signed = `${id}.${createHmac('sha256', secret).update(id).digest('base64')}`;
+  const headers = {
+    cookie: `better-auth.session_token=${encodeURIComponent(signed)}`,
+    'x-forwarded-for': `198.18.${randomBytes(2).join('.')}`,
+  };
+  const response = await fetch(`http://${webAddress}/api/login`, { method: 'POST', headers });
+  if (!response.ok) throw new Error(`the login of ${id} has failed: ${await response.text()}`);
+  return ((await response.json()) as { token: string }).token;
+}
+
+/** The starter's page in one browser: a login, a connection to one web server, and three live queries. */
 export class Page {
   readonly user: User;
   readonly tasks: App['tasks'];
@@ -49,13 +61,13 @@ export class Page {
   }
 
   /** Resolves when all live queries have a value. */
-  static async open({ project, secret }: Site, { url }: SiteNode, user: User): Promise<Page> {
-    const path = pathToFileURL(project.path('dist/generated/client.js')).href;
+  static async open(site: Site, node: SiteNode, user: User): Promise<Page> {
+    const path = pathToFileURL(site.project.path('dist/generated/client.js')).href;
     const { createAppClient } = (await import(path)) as {
       createAppClient: (cluster: Cluster, options: CallOptions) => App;
     };
-    const token = await createToken({ secret, id: user.id, tokenId: `better-auth:${user.id}` });
-    const cluster = await connect([url], { token });
+    const token = await logIn(site, node, user);
+    const cluster = await connect([`ws://${node.webAddress}/db`], { token });
     const page = new Page(user, cluster, createAppClient(cluster, { timeoutMs: MAX_WAIT_MS }));
     await page.#until(() => page.#queries.every((query) => query.getSnapshot().status === 'live'));
     return page;

@@ -5,7 +5,6 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { connect } from 'decoraft/client';
 import { openPlacement, type PlacementOverview } from 'decoraft/features/placement';
-import { getSlot } from 'decoraft/internal/protocol';
 import { ClusterAdmin, createSecret } from 'decoraft/server';
 import { Project } from '../../test/project/project.js';
 import { freePeers } from '../../test/support/node-process.js';
@@ -18,8 +17,8 @@ export const NODES_PER_PART = 3;
 export interface SiteNode {
   readonly id: string;
   readonly address: string;
-  /** The WebSocket of the node's web server, through which browsers connect. */
-  readonly url: string;
+  /** The node's web server, through which browsers log in and connect. */
+  readonly webAddress: string;
   readonly pid: number;
 }
 
@@ -27,7 +26,7 @@ export interface SiteNode {
 export type Counters = Readonly<Record<'cpuMs' | 'wakeUps' | 'writes' | 'entries' | 'listRuns', number>>;
 
 export interface Measurement {
-  /** The number of edits or visits. */
+  /** The number of steps. */
   readonly count: number;
   readonly seconds: number;
   readonly byNode: readonly Counters[];
@@ -68,19 +67,15 @@ export class Site implements AsyncDisposable {
       await this.#withAdmin((admin) => openPlacement(admin).startSplit('main'));
   }
 
-  /** Returns the groups of each node, and marks the nodes of one team. */
-  async describeRoles(teamId: string): Promise<readonly string[]> {
+  /** Returns the groups of each node. */
+  async describeRoles(): Promise<readonly string[]> {
     await using cluster = await connect(this.addresses, { secret: this.secret });
     const { leader } = await cluster.info();
     const { groups } = await this.#whenSettled();
-    const slot = getSlot(teamId);
-    // The record of a part includes the slots that it has passed on to later parts.
-    const holder = groups.findLast(({ split }) => split!.from <= slot && slot < split!.to);
     return this.nodes.map(({ id }) => {
       const part = groups.find(({ nodes }) => nodes.includes(id));
       const partRole = part && `${part.leader === id ? 'leads' : 'follows'} ${part.name}`;
-      const roles = [id === leader && 'leads main', partRole, part === holder && 'visited'];
-      return roles.filter(Boolean).join(', ');
+      return [id === leader && 'leads main', partRole].filter(Boolean).join(', ');
     });
   }
 
@@ -101,6 +96,13 @@ export class Site implements AsyncDisposable {
     return { count, seconds, byNode };
   }
 
+  /** Returns the resident memory of each node. */
+  listMemoryMb(): readonly number[] {
+    const readKib = (pid: number) =>
+      sumMatches(readFileSync(`/proc/${pid}/status`, 'utf8'), /^VmRSS:\s*(\d+)/gm);
+    return this.nodes.map(({ pid }) => Math.round((1_024 * readKib(pid)) / 1e6));
+  }
+
   [Symbol.asyncDispose](): Promise<void> {
     return this.#rig[Symbol.asyncDispose]();
   }
@@ -119,7 +121,7 @@ export class Site implements AsyncDisposable {
         PAGE_ORIGIN: `http://${webAddress}`,
         PORT: webAddress.split(':')[1]!,
       });
-      this.nodes.push({ id, address, url: `ws://${webAddress}/db`, pid: pid! });
+      this.nodes.push({ id, address, webAddress, pid: pid! });
     }
     for (const address of this.addresses) await this.#rig.request(`http://${address}/readyz`);
   }

@@ -4,13 +4,15 @@ import { organization } from 'better-auth/plugins';
 import { connect } from 'decoraft/client';
 import { getSlot, SLOT_COUNT } from 'decoraft/internal/protocol';
 import { callEach } from '../state/rig.js';
-import { LIST_LENGTH, Page, type User } from './page.js';
-import type { Site } from './site.js';
+import { LIST_LENGTH, logIn, Page, type User } from './page.js';
+import type { Site, SiteNode } from './site.js';
 
 const TEAM_COUNT = 12;
 const TEAM_SIZE = 10;
 /** Few, because all nodes run each write of the login, on the same cores and with cold code. */
 const LOGIN_CALLERS = 3;
+/** The default of Better Auth. It would extend a shorter login, which is a write. */
+const LOGIN_LIFE_MS = 7 * 86_400_000;
 
 /** The slots of the teams are evenly spaced, so that all parts get equal shares. */
 const TEAM_IDS = Array.from({ length: TEAM_COUNT }, (_, at) => findTeamId(at));
@@ -22,7 +24,6 @@ const USERS: readonly User[] = Array.from({ length: TEAM_COUNT * TEAM_SIZE }, (_
 
 /** Teams whose members all have their page open, and a model of their tasks. */
 export class Users {
-  readonly visitedTeam = TEAM_IDS[0]!;
   readonly #site: Site;
   /** In the order of {@link USERS}. */
   readonly #pages: Page[] = [];
@@ -49,10 +50,13 @@ export class Users {
   /** The users take turns. */
   readonly edit = (number: number): Promise<void> => this.#toggleTask(this.#pages[number % USERS.length]!);
 
-  /** Opens a further page on the first node, makes one edit, which needs a session, and leaves. */
+  readonly login = async (number: number): Promise<void> => {
+    await logIn(this.#site, this.#drawNode(), USERS[number % USERS.length]!);
+  };
+
+  /** Logs in, opens a further page, makes one edit and leaves. */
   readonly visit = async (number: number): Promise<void> => {
-    const user = USERS[(number % TEAM_SIZE) * TEAM_COUNT]!;
-    const page = await Page.open(this.#site, this.#site.nodes[0]!, user);
+    const page = await Page.open(this.#site, this.#drawNode(), USERS[number % USERS.length]!);
     await this.#toggleTask(page);
     await page.close();
   };
@@ -61,6 +65,12 @@ export class Users {
   async finish(): Promise<void> {
     for (const page of this.#pages) await page.whenShown(this.#doneKeys);
     await Promise.all(this.#pages.map((page) => page.close()));
+  }
+
+  /** Like a load balancer, this ignores the teams. */
+  #drawNode(): SiteNode {
+    const { nodes } = this.#site;
+    return nodes[Math.floor(Math.random() * nodes.length)]!;
   }
 
   #toggleTask({ tasks, user: { teamId } }: Page): Promise<void> {
@@ -83,6 +93,7 @@ async function createLogins({ addresses, secret }: Site): Promise<void> {
   await callEach(0, USERS.length, LOGIN_CALLERS, async (at) => {
     const { id, teamId } = USERS[at]!;
     await create('user', { id, name: id, email: `${id}@example.org` });
+    await create('session', { id, token: id, userId: id, expiresAt: new Date(Date.now() + LOGIN_LIFE_MS) });
     await create('member', { organizationId: teamId, userId: id, role: 'member' });
   });
 }

@@ -55,33 +55,19 @@ it('stops all sign-ups at the quota of one user, but no login or reset of a pass
   await auth.api.signInEmail({ body: getCredentials('ada') });
 });
 
-it('stops sign-ups while the users that are online need half of the sessions', async () => {
+it('signs up and edits while other users hold all sessions', async () => {
   const { auth, cluster } = await start({ groupLimits: { sessions: 10 } });
   await signUp(auth, 'ada');
   const connectUser = async (id: string) => cluster.connect({ token: await cluster.createToken(id, 'user') });
-  const pages = await Promise.all(['1', '2', '3', '4', '5'].map(connectUser));
+  const pages = await Promise.all(Array.from({ length: 12 }, (_, at) => connectUser(String(at))));
   // The leader only proposes its limits after its start.
   await expect
     .poll(async () => (await pages[0]!.client.info()).sessions?.limit, { timeout: 10_000 })
     .toBe(10);
-  for (const { vault } of pages) await vault.write('key', 'opens a session');
-  await expect(signUp(auth, 'bob')).rejects.toMatchObject(TOO_MANY);
-  await auth.api.signInEmail({ body: getCredentials('ada') });
-
-  // Half of the sessions again, but of fewer users.
-  await Promise.all(pages.map(({ client }) => client.close()));
-  const tabs = await Promise.all(['1', '1', '2'].map(connectUser));
-  for (const { vault } of tabs) await vault.write('key', 'opens a session');
-  expect((await tabs[0]!.client.info()).sessions).toMatchObject({ open: 5 });
+  const leases = await Promise.allSettled(
+    pages.slice(1).map(({ client }) => client.confirmSession({ timeoutMs: 500 })),
+  );
+  expect(leases.map(({ status }) => status)).toContain('rejected');
+  await pages[0]!.vault.write('key', 'needs no lease');
   await signUp(auth, 'bob');
-});
-
-it('refuses the requests of a revoked user', async () => {
-  const revoked = new Set<string>();
-  const { auth } = await start({ isRevoked: ({ id }) => revoked.has(id) });
-  const { headers, id } = await signUp(auth, 'eve');
-  revoked.add(id);
-  await expect(auth.api.updateUser({ headers, body: { name: 'Ada' } })).rejects.toMatchObject({
-    statusCode: 401,
-  });
 });

@@ -25,3 +25,10 @@ export function addVersion(semantics: Semantics): Disposable {
   versions.push(semantics);
   return { [Symbol.dispose]: () => void versions.splice(countBefore) };
 }
+
+/** The replicas that are created from now on lack the newest version, until the result is disposed of. */
+export function withoutNewestVersion(): Disposable {
+  const versions = SEMANTICS_VERSIONS as Semantics[];
+  const removed = versions.splice(-1);
+  return { [Symbol.dispose]: () => void versions.push(...removed.splice(0)) };
+}

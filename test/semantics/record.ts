@@ -2,6 +2,7 @@
  * A part of `npm run record`: runs a real node through every feature of the log, and keeps its data directory
  * and its archive. The counts exceed what one entry or one step does, so those limits show in the hashes.
  */
+import { ReplicatedMapClient } from '@decoraft/collections/client';
 import { type Cluster, NamedSubscription } from 'decoraft/client';
 import { formatPosition, machineId, type TimerId, toEditCall } from 'decoraft/internal/protocol';
 import { getNewestSemantics } from 'decoraft/internal/state-machine';
@@ -388,7 +389,19 @@ async function split(node: DecoraftNode, cluster: Cluster): Promise<void> {
   await untilArchived('shop--2');
   await using visitor = await signIn(node);
   await payAll(visitor);
+  await useBriefSessions(node);
   await getJournal(cluster).write('split');
+}
+
+/** Brief sessions in all groups. The leader seals one, the replica another, and snapshots keep all of them. */
+async function useBriefSessions(node: DecoraftNode): Promise<void> {
+  await using page = await signIn(node);
+  await Promise.all(KEYS.map((key) => getPurses(page).get(key).add(0)));
+  await using holder = await signIn(node);
+  for (const client of [page, holder]) await new ReplicatedMapClient(client, 'map').set('brief', 1);
+  await getJournal(page).write('the class has sessionEnded()');
+  await getJournal(holder).hold(1);
+  await takeSnapshots(node);
 }
 
 /** Makes the purses of {@link KEYS} pay each other, and waits for the messages. */

@@ -151,7 +151,7 @@ describe('three nodes', () => {
   it('return the first reply to a retry, although the schema would refuse it now', async () => {
     const links = new FaultyLinks(cluster.network, cluster.clock);
     const client = await cluster.connect({ transport: links });
-    await cluster.during(client.root.commands.openSession());
+    await cluster.during(client.root.commands.openLease());
     const cutOff = new AccountsClient(client, 'accounts');
     const leader = cluster.address(await cluster.leader());
     probing.validate = (value) => {
@@ -183,7 +183,7 @@ describe('a node with authentication', () => {
     const token = await cluster.createToken('ada', ...roles);
     const { client } = await cluster.connect({ token });
     // A refused command that has travelled with the opening of its session is sent, and checked, again.
-    await client.root.commands.openSession();
+    await client.root.commands.openLease();
     return { accounts: new AccountsClient(client, 'accounts'), mailer: new MailerClient(client, 'mailer') };
   };
 

@@ -116,7 +116,7 @@ describe('calls', () => {
     expect(reply).toMatchObject({ status: 504, body: { code: 'Indeterminate', mayHaveHappened: true } });
   });
 
-  it('share a session, which ends when they do', async () => {
+  it('share a session, which expires after they have ended', async () => {
     const { cluster, send } = await start();
     const client = await cluster.connect();
     const count = async () =>

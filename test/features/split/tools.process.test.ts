@@ -69,8 +69,13 @@ it('shows the dead letters of a part, and the age of a part that never uploaded'
 it('holds upgrades and ends sessions in all groups', async () => {
   await decoraft('machine upgrades hold');
   expect(await decoraft('status --group chat')).toContain('Upgrades are held');
-  expect(await decoraft('user sessions ada')).toContain('(--group chat)');
-  expect(await decoraft('user sessions ada --end')).toContain('Ended 1 session');
+  const { chat, rooms } = await connectAs('bob', 'member');
+  await rooms.get(MOVES).remind(600_000, 'later');
+  await chat.confirmSession();
+  const listed = /\(--group chat\) +lease .*\n\d+ \(--group chat--2\) +brief [^\n]*$/;
+  expect(await decoraft('user sessions bob')).toMatch(listed);
+  expect(await decoraft('user sessions bob --end')).toContain('Ended 2 session');
+  expect(await decoraft('user sessions bob')).toBe('0: No sessions.');
 });
 
 it('lets only an administrator skip an event of a part', async () => {

@@ -86,7 +86,7 @@ const ATTACKS: Record<LimitName, Attack | string> = {
   connections: { quotas: { connections: 1 }, clients: 3, times: 1, press: sendCommand },
   calls: { quotas: { calls: 4 }, times: 16, press: callService(-1), probe: callService(1) },
   commands: 'its quota is constant, and real clients pace their commands: a burst of 400 stays below it',
-  sessions: { quotas: { sessions: 2 }, clients: 3, times: 1, press: sendCommand },
+  sessions: { quotas: { sessions: 2 }, clients: 3, times: 1, press: ({ client }) => client.confirmSession() },
   subscriptions: { quotas: { subscriptions: 4 }, times: 6, press: subscribe, probe: subscribe },
   liveQueries: { quotas: { subscriptions: 4 }, times: 6, press: watch, probe: watch },
   // The arguments of a service call count while the call hangs.

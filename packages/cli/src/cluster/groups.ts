@@ -51,12 +51,13 @@ export function useAdmin<Result>(
   return work(admin).finally(() => admin.close());
 }
 
-/** Collects records from the groups of {@link listRoots}. Only administrators can list the groups. */
-export async function readRoots<Item>(
+/** Collects records from the groups that `list` returns. Only administrators can list the groups. */
+export async function readGroups<Item>(
   invocation: Invocation,
+  list: (invocation: Invocation) => Promise<readonly string[]>,
   read: (cluster: Cluster) => Promise<readonly Item[]>,
 ): Promise<readonly (Item & { readonly group: string })[]> {
-  const groups = await listRoots(invocation).catch((thrown: unknown) => {
+  const groups = await list(invocation).catch((thrown: unknown) => {
     if (!hasCode(thrown, 'PermissionDenied')) throw thrown;
     invocation.terminal.printError(
       'Without the role decoraft:admin, this covers only main; pass --group for another.',

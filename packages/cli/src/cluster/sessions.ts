@@ -1,10 +1,11 @@
 import { type Cluster, CONFIGURATION_NAME, ConfigurationClient } from 'decoraft/client';
 import type { SessionRecord } from 'decoraft/internal/service/client';
-import { compareText } from 'decoraft/internal/base';
+import { compareText, hasCode } from 'decoraft/internal/base';
+import { isBriefSession, isChildGroup, type SessionId } from 'decoraft/internal/protocol';
 import { formatNumber, formatTable } from '../output.js';
 import { type ExitCode, UsageError } from '../command.js';
 import { defineClusterCommand, type Invocation } from './cluster-command.js';
-import { listRoots, qualify, readRoots, visit } from './groups.js';
+import { listGroups, qualify, readGroups, visit } from './groups.js';
 
 export const sessionsCommand = defineClusterCommand({
   description:
@@ -18,7 +19,9 @@ export const sessionsCommand = defineClusterCommand({
     const { options, positionals, report } = invocation;
     const [principal] = positionals;
     if (options['end']) return endSessions(invocation);
-    const sessions = await readRoots(invocation, (cluster) => readSessions(invocation, cluster, principal));
+    const sessions = await readGroups(invocation, listGroups, (cluster) =>
+      readSessions(invocation, cluster, principal),
+    );
     if (principal === undefined) {
       const totals = sumByPrincipal(sessions);
       const rows = totals.map((total) => [
@@ -26,14 +29,15 @@ export const sessionsCommand = defineClusterCommand({
         formatNumber(total.sessions),
         ...formatUsage(total),
       ]);
-      return report(totals, format(['PRINCIPAL', 'SESSIONS'], rows));
+      return report(totals, format(['PRINCIPAL'], 'SESSIONS', rows));
     }
     const rows = sessions.map((each) => [
       qualify(each.group, each.id),
+      isBrief(each) ? 'brief' : 'lease',
       formatNumber(each.timeoutMs),
       ...formatUsage(each),
     ]);
-    return report(sessions, format(['SESSION', 'TIMEOUT MS'], rows));
+    return report(sessions, format(['SESSION', 'KIND'], 'TIMEOUT MS', rows));
   },
 });
 
@@ -42,14 +46,22 @@ async function endSessions(invocation: Invocation): Promise<ExitCode> {
   const [principal] = positionals;
   if (principal === undefined) throw new UsageError('--end needs the ID of a principal');
   let ended = 0;
-  const exitCode = await visit(invocation, await listRoots(invocation), async (admin) => {
-    ended += await admin.endSessions(principal);
+  const exitCode = await visit(invocation, await listGroups(invocation), async (admin, group) => {
+    const count = await admin.endSessions(principal).catch((thrown: unknown) => {
+      // A part of release 1.0.0-rc.6 has no sessions of its own, and refuses.
+      if (isChildGroup(group) && hasCode(thrown, 'InvalidArgument')) return 0;
+      throw thrown;
+    });
+    ended += count;
   });
   const next = ended > 0 ? ' It can open new ones until `isRevoked` refuses it.' : '';
   report({ principal, ended }, [`Ended ${ended} session(s) of ${principal}.${next}`]);
   return exitCode;
 }
 
+const isBrief = ({ id }: SessionRecord): boolean => isBriefSession(id as SessionId);
+
+/** Leaves out the leases of a part, which are copies of those in its root. */
 async function readSessions(
   { timeoutMs }: Invocation,
   cluster: Cluster,
@@ -61,7 +73,7 @@ async function readSessions(
     const after = sessions.at(-1)?.id ?? 0;
     const page = await configuration.sessions({ after, ...(principal !== undefined && { principal }) });
     sessions.push(...page.sessions);
-    if (!page.hasMore) return sessions;
+    if (!page.hasMore) return isChildGroup(cluster.groupName) ? sessions.filter(isBrief) : sessions;
   }
 }
 
@@ -89,13 +101,14 @@ function formatUsage({ keptReplyBytes, pendingEvents, subscriptions }: Usage): r
 }
 
 function format(
-  [first, second]: readonly [string, string],
+  labels: readonly string[],
+  firstNumber: string,
   rows: readonly (readonly string[])[],
 ): readonly string[] {
   if (rows.length === 0) return ['No sessions.'];
-  const numbers = [second, 'SUBSCRIPTIONS', 'UNREAD EVENTS', 'REPLY BYTES'];
+  const numbers = [firstNumber, 'SUBSCRIPTIONS', 'UNREAD EVENTS', 'REPLY BYTES'];
   return formatTable(
-    [{ title: first }, ...numbers.map((title) => ({ title, align: 'right' as const }))],
+    [...labels.map((title) => ({ title })), ...numbers.map((title) => ({ title, align: 'right' as const }))],
     rows,
   );
 }

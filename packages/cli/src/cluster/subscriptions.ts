@@ -11,7 +11,7 @@ import { getRootGroup, isChildGroup } from 'decoraft/internal/protocol';
 import { UsageError } from '../command.js';
 import { formatBytes, formatNumber, formatTable } from '../output.js';
 import { defineClusterCommand, type Invocation, withCluster } from './cluster-command.js';
-import { qualify, readRoots } from './groups.js';
+import { listRoots, qualify, readGroups } from './groups.js';
 
 const COLUMNS = [
   ...['NAME', 'MACHINE', 'WHEN FULL'].map((title) => ({ title })),
@@ -46,7 +46,7 @@ export const subscriptionsCommand = defineClusterCommand({
 });
 
 async function list(invocation: Invocation, name: string | undefined): Promise<void> {
-  const all = await readRoots(invocation, listNamedSubscriptions);
+  const all = await readGroups(invocation, listRoots, listNamedSubscriptions);
   const listed = all.filter((one) => name === undefined || one.name === name);
   const rows = listed.map((one) => [
     escapeControls(qualify(one.group, one.name)),

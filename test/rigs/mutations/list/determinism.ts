@@ -12,8 +12,8 @@ export const DETERMINISM: readonly Mutation[] = [
     point: 'C48',
     focus: 'common',
     file: 'packages/decoraft/src/toolkit/state-machine/transaction/command.ts',
-    find: 'createRandom(position.seed, index, ordinal)',
-    replace: 'createRandom(position.seed, Math.floor(Math.random() * 1e9), ordinal)',
+    find: 'createRandom(command.seed, index, ordinal)',
+    replace: 'createRandom(command.seed, Math.floor(Math.random() * 1e9), ordinal)',
   },
   {
     name: 'the fingerprint is ignored',

@@ -162,13 +162,6 @@ export const LOGINS: readonly Mutation[] = [
     replace: 'if (requester !== undefined) return undefined;',
   },
   {
-    name: 'login: sign-ups take all sessions',
-    test: 'test/login/quotas.slow.test.ts',
-    file: `${SOURCES}/adapter/charged-store.ts`,
-    find: 'principals < limit * MAX_SESSIONS_SHARE',
-    replace: 'principals < Infinity',
-  },
-  {
     name: 'login: the first users keep all sessions',
     test: 'test/toolkit/rpc/security/hostile-users.slow.test.ts',
     file: 'packages/decoraft/src/toolkit/host/duties/user-limits.ts',

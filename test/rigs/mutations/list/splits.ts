@@ -167,7 +167,7 @@ export const SPLITS: readonly Mutation[] = [
     title: 'stays alive in a child that the client has never called',
     point: 'C40',
     file: 'packages/decoraft/src/toolkit/host/duties/session-keeper.ts',
-    find: 'isRoot ? replica.sessions.alive() : []',
+    find: 'selectOwn(replica, [...replica.sessions.alive()])',
     replace: 'replica.sessions.alive()',
   },
 ];

@@ -3,6 +3,7 @@ import type { Feature } from '../feature.js';
 import { access } from './access.js';
 import { backups } from './backups.js';
 import { barriers } from './barriers.js';
+import { briefSessions } from './brief-sessions.js';
 import { builds } from './builds.js';
 import { containment } from './containment.js';
 import { damage } from './damage.js';
@@ -93,6 +94,7 @@ export const FEATURES: readonly Feature[] = [
   workflows,
   sagas,
   sessions,
+  briefSessions,
   idempotencyKeys,
   oddValues,
   writingQueries,

@@ -97,7 +97,10 @@ const ROWS: Record<LimitName, Row> = {
       command: hold(/\d sessions/, async ({ token }, _round, arena) =>
         (await arena.dial(token)).openSession(),
       ),
-      http: hold(/\d sessions/, fetchWithNewToken),
+      // A command only needs a brief session, which no limit refuses.
+      http: hold(/\d sessions/, (user, round) =>
+        user.fetch(`pool/onPublished?topic=${round}`, undefined, STREAM),
+      ),
     },
   },
   subscriptions: {

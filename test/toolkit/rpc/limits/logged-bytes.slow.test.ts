@@ -172,12 +172,12 @@ it('HTTP responds with 429 and the time to wait', async () => {
   expect(Number(headers.get('retry-after'))).toBeGreaterThan(3_500);
 });
 
-it('a client keeps its session while its commands are refused', async () => {
+it('a client keeps its lease while its commands are refused', async () => {
   const arena = await Arena.start({ quotas });
   const { cluster } = arena;
   const client = await cluster.connect({ token: 'eve', sessionTimeoutMs: 5_000 });
   const act = () => cluster.during(new PoolClient(client, 'pool').act({ kind: 'nothing' }));
-  await act();
+  await cluster.during(client.confirmSession());
   cluster
     .assembled('a')
     .server.getAccount(EVE)!

@@ -268,8 +268,8 @@ describe('one user cannot take', () => {
     const user = await dial();
     await Promise.allSettled(Array.from({ length: 200 }, () => user.openSession()));
     expect((await listSessions()).map(({ timeoutMs }) => timeoutMs)).toEqual(Array(5).fill(600_000));
-    const { profiles } = await signIn('mallory');
-    await expect(profiles.take(1)).rejects.toMatchObject({
+    const { client, profiles } = await signIn('mallory');
+    await expect(client.confirmSession()).rejects.toMatchObject({
       message: expect.stringContaining('"mallory" would exceed its quota of 5 sessions'),
       data: { quota: 'sessions' },
     });
@@ -287,7 +287,7 @@ describe('one user cannot take', () => {
       return output + errors;
     };
     expect(await run()).toMatch(/^PRINCIPAL +SESSIONS.*\nmallory +5 .*\nada +1 /);
-    expect(await run('mallory')).toMatch(/^SESSION +TIMEOUT MS.*(\n\d+ +600,000 .*){5}\n?$/);
+    expect(await run('mallory')).toMatch(/^SESSION +KIND +TIMEOUT MS.*(\n\d+ +lease +600,000 .*){5}\n?$/);
     expect(await run('--end')).toContain('--end needs the ID of a principal');
     expect(await run('mallory', '--end')).toContain('Ended 5 session(s) of mallory');
     expect(await listSessions('ada')).toHaveLength(1);

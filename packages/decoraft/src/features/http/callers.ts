@@ -19,7 +19,7 @@ import {
 import { CallWindow } from './call-window.js';
 import { HttpError } from './problems.js';
 
-/** A client without a request for at least this long is closed, and its session ends. */
+/** A client without a request for at least this long is closed. */
 const IDLE_MS = 10_000;
 const SESSION_TIMEOUT_MS = 30_000;
 /** See {@link Caller.maxDetachedSessions}. */

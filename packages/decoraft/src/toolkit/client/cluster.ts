@@ -85,7 +85,8 @@ export interface ClusterEvents {
   statusChanged: (change: StatusChange) => void;
   /**
    * The cluster has expired this client's session because the client was disconnected for too long, or a
-   * `reset` has ended the session. The client opens a new one when it needs one.
+   * `reset` has ended the session. The client opens a new one when it needs one. The end of a brief session, which
+   * holds nothing, has no event.
    */
   sessionExpired: (event: SessionExpired) => void;
   /** The user or the cluster has changed. Drop the results that you have kept. */
@@ -121,8 +122,8 @@ export interface ClusterInfo {
   readonly lastIndex: number;
   readonly members: readonly MemberInfo[];
   /**
-   * The number of sessions in the group, the number of principals that hold them, and the group's limit `sessions`;
-   * `undefined` for a visitor.
+   * The number of sessions in the group, the number of principals that hold them, and the group's limit `sessions`.
+   * Brief sessions do not count. `undefined` for a visitor.
    */
   readonly sessions:
     | { readonly open: number; readonly principals: number; readonly limit: number }
@@ -589,7 +590,8 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
 
   /**
    * Waits until this client's session is certainly alive; usually it is. For holders of anything that ends
-   * with the session. From the first call on, a majority confirms every heartbeat of the session.
+   * with the session. From the first call on, a majority confirms every heartbeat of the session. A client with
+   * brief sessions first changes to a lease.
    *
    * @param options `timeoutMs` and `signal`.
    * @returns A signal that aborts before the cluster can expire the session, unless this process is paused:

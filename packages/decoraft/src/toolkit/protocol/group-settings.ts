@@ -137,7 +137,7 @@ export function readMachineDefinition(reader: ByteReader): MachineDefinition {
  * replicas.
  */
 export interface GroupLimits {
-  /** Open sessions of the group. More are refused with `Overloaded`. */
+  /** Open sessions of the group, other than brief ones. More are refused with `Overloaded`. */
   readonly sessions: number;
   /** Unacknowledged replies of one session. Further commands are refused with `Overloaded`. */
   readonly cachedReplies: number;

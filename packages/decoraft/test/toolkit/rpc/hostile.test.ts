@@ -667,7 +667,7 @@ describe('a server that violates the protocol loses its channel, and the client 
 test('unknown feature bits are ignored', () => {
   const ours = readFrame(new ByteReader(message((sink) => writeHello(sink, defaultLimits))));
   if (ours.kind !== 'hello') throw new Error('no hello');
-  const later = message((sink) => writePayload(sink, 'hello', 0xffff_ffe0, ours.body));
+  const later = message((sink) => writePayload(sink, 'hello', 0xffff_ff80, ours.body));
   expect(readHello(later)).toEqual(readHello(message((sink) => writeHello(sink, defaultLimits))));
 });
 

@@ -60,7 +60,7 @@ export interface Quotas extends StoredQuotas {
   readonly argumentBytes: number;
   /** Running requests and streams on one node. A cancelled call counts while its method still runs. */
   readonly calls: number;
-  /** Open sessions, per group. */
+  /** Open sessions, per group. Further brief sessions are not refused: the least recently used ones end. */
   readonly sessions: number;
   /** The longest timeout of a session. A longer one is shortened. */
   readonly sessionTimeoutMs: number;

@@ -82,7 +82,7 @@ export class AdminService extends OperatorService {
 
   /**
    * Ends all sessions of a principal, with their subscriptions and locks. The principal can open new ones, unless
-   * `isRevoked` refuses it.
+   * `isRevoked` refuses it. Each part of a split group has brief sessions of its own, and needs its own call.
    *
    * @returns The number of sessions.
    */

@@ -99,6 +99,8 @@ export class Sessions {
   #sealed = new Set<SessionId>();
   /** The sessions that have not ended, by the ID of their principal. */
   readonly #byPrincipal = new Map<string, Set<Session>>();
+  /** The number of leases among these. */
+  readonly #leaseCounts = new Map<string, number>();
   /** Ended sessions that still hold subscriptions or items in machines. */
   #ended = createIdHeap();
   /** The ended sessions that wait for the turn of their user instead, by its ID. */
@@ -173,14 +175,16 @@ export class Sessions {
     return this.#byPrincipal.keys();
   }
 
+  /** The number of principals that have leases. */
   get principalCount(): number {
-    return this.#byPrincipal.size;
+    return this.#leaseCounts.size;
   }
 
   #addToPrincipal(session: Session): void {
     if (!session.principal) return;
     const { id } = session.principal;
     this.#byPrincipal.getOrInsertComputed(id, () => new Set()).add(session);
+    this.#countLease(id, session, 1);
   }
 
   #removeFromPrincipal(session: Session): void {
@@ -188,6 +192,14 @@ export class Sessions {
     const { id } = session.principal;
     const own = this.#byPrincipal.get(id);
     if (own?.delete(session) && own.size === 0) this.#byPrincipal.delete(id);
+    this.#countLease(id, session, -1);
+  }
+
+  #countLease(principal: string, { id }: Session, change: 1 | -1): void {
+    if (isBriefSession(id)) return;
+    const count = (this.#leaseCounts.get(principal) ?? 0) + change;
+    if (count > 0) this.#leaseCounts.set(principal, count);
+    else this.#leaseCounts.delete(principal);
   }
 
   get(id: SessionId): Session | undefined {
@@ -223,6 +235,7 @@ export class Sessions {
     this.#brief.clear();
     for (const session of sessions) this.#getMap(session.id).set(session.id, session);
     this.#byPrincipal.clear();
+    this.#leaseCounts.clear();
     for (const session of this.alive()) this.#addToPrincipal(session);
     this.#ended = createIdHeap();
     this.#held.clear();
