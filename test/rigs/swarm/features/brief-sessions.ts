@@ -45,14 +45,15 @@ export const briefSessions: Feature = {
       machines: { logbooks: () => entities(Logbook) },
       open: () => void (old = oldUntilMs > 0 ? withoutNewestVersion() : undefined),
       use({ random, spawn }) {
-        let page: { kill(): void } | undefined;
+        const spawned: { kill(): void }[] = [];
         const visit = (client: Cluster) => new Page(run, client, `page-${++pages}`, random, receipts).visit();
         return {
           round() {
-            if (page && random() < 0.9) return;
-            if (random() < 0.3) page?.kill();
-            page = spawn(visit, { token: TOKEN, sessionTimeoutMs: SESSION_TIMEOUT_MS });
+            if (spawned.length > 0 && random() < 0.9) return;
+            if (random() < 0.3) spawned.pop()?.kill();
+            spawned.push(spawn(visit, { token: TOKEN, sessionTimeoutMs: SESSION_TIMEOUT_MS }));
           },
+          stop: () => spawned.forEach((page) => page.kill()),
           verify: () => checkReceipts(receipts, stored),
         };
       },
