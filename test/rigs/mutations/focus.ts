@@ -39,6 +39,9 @@ export const FOCUS = {
     faultEveryMs=200,400`,
   // Replies are lost, including those of commands that throw.
   retries: 'kill=4 broken-connection=10 half-open=4 transfer=2 nodes=3 refusedShare=0.2 faultEveryMs=100,200',
+  // Pages lose replies, while their brief sessions end.
+  pages: `brief-sessions endShare=0.2 broken-connection=4 half-open=2 drop-storm=2 nodes=3 clients=3 thinkMs=40
+    faultEveryMs=300`,
   // Clients also call followers, whose disks are slow.
   tied: `kill=3 split=3 isolation=6 slow-link=8 slow-disk=8 transfer=3 nodes=3 timeoutMs=1000
     faultEveryMs=200,400 readers=2 tiedClients=2`,

@@ -1,4 +1,5 @@
 import { ACCEPTED_WORK } from './list/accepted-work.js';
+import { BRIEF_SESSIONS } from './list/brief-sessions.js';
 import { BUNDLES } from './list/bundles.js';
 import { CLIENTS } from './list/clients.js';
 import { COLLECTIONS } from './list/collections.js';
@@ -78,6 +79,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...SNAPSHOTS,
   ...READS,
   ...CLIENTS,
+  ...BRIEF_SESSIONS,
   ...STORAGE,
   ...DESCRIPTORS,
   ...DETERMINISM,

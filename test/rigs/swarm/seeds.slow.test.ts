@@ -101,6 +101,10 @@ test.each(seeds(1))(
   (seed) => expectNoViolation(seed, 'owners pauses durationMs=3000', 'transfer snapshot'),
 );
 
+test.each(seeds(1))('the commands of pages run once and in order, in all kinds of session: seed %i', (seed) =>
+  expectNoViolation(seed, 'brief-sessions endShare=0.2 durationMs=3000', NETWORK_FAULTS),
+);
+
 test.each(seeds(1))('no member considers itself online while others see it offline: seed %i', (seed) =>
   expectNoViolation(seed, 'members', NETWORK_FAULTS),
 );

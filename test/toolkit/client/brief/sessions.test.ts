@@ -157,6 +157,18 @@ describe.each(['the root', 'a part'])('the change to a lease in %s', (place) => 
     expect(events).toEqual(['after']);
   });
 
+  it('sends nothing more in the brief session, although a command of the same turn was queued for it', async () => {
+    const { cluster, desk, page } = await start();
+    await cluster.during(desk.echo(0));
+    const getSession = (group: string) => cluster.node('a', group).replica.sessions.ofPrincipal('ada')[0];
+    const brief = cluster
+      .listReplicas()
+      .map(({ group }) => getSession(group))
+      .find(Boolean)!;
+    await cluster.during(Promise.all([desk.note('1'), desk.onNoted().ready, page.confirmSession()]));
+    expect(brief.lastApplied).toBe(1);
+  });
+
   it('follows confirmSession, a lock and an ephemeral entry', async () => {
     const { cluster, countSessions, open } = await start();
     const uses = [

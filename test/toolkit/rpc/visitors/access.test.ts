@@ -119,8 +119,9 @@ describe('a visitor', () => {
       roles: { 'desk.open': ['*'] },
     });
     const { blog, client, forums, posts, wikis } = await visit();
-    // An open session causes entries too.
+    // An open session causes entries too, and so does the leader's check of the last command.
     await cluster.during(ada.client.close());
+    await cluster.pass(2_000, 100);
     const { lastIndex } = await cluster.during(client.info());
     const calls = [
       blog.getStatistics(),

@@ -173,6 +173,8 @@ export class CommandExecutor {
     await (this.#leaving ??= this.#hold(this.#sent, () => {
       this.#leaving = undefined;
       if (this.#pipeline !== pipeline) return;
+      // It may be about to take commands from the queue.
+      pipeline.close();
       if (pipeline.hasAbandoned) this.#sessions.abandon();
       else this.#sessions.release();
       this.#pipeline = undefined;
