@@ -1,9 +1,9 @@
 /**
- * `npm run bench -- teams [--nodes 3,6,12] [--count 600] [--rounds 3] [--warm-up 2000] [--endurance 0]`
+ * `npm run bench -- teams [--nodes 3,6,12] [--callers 16] [--count 600] [--rounds 3] [--warm-up 2000] [--endurance 0]`
  *
  * Runs the React starter on new clusters, with one part for every three nodes, and pages on all nodes. For each size, it
- * reports the work of the nodes for a login, a visit with its login, and an edit, without their idle work. `--warm-up`
- * is the number of earlier visits for each part. `--endurance` adds so many visits, and prints the memory. Needs Linux.
+ * reports the work of the nodes for a login, a visit with its login, and an edit, without their idle work. `--callers`,
+ * `--count` and the visits of `--warm-up` are for each part. `--endurance` adds so many visits, and prints the memory. Needs Linux.
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
@@ -13,7 +13,6 @@ import { buildStarter, type Counters, mapCounters, type Measurement, NODES_PER_P
 import { Users } from './users.js';
 
 const STEPS = ['login', 'visit', 'edit'] as const;
-const CALLERS = 16;
 const IDLE_MS = 8_000;
 /** A measurement includes the work that its steps leave for later, such as the results of live queries. */
 const SETTLE_MS = 1_100;
@@ -22,6 +21,7 @@ const ENDURANCE_SAMPLES = 10;
 const { values } = parseArgs({
   options: {
     nodes: { type: 'string', default: '3,6,12' },
+    callers: { type: 'string', default: '16' },
     count: { type: 'string', default: '600' },
     rounds: { type: 'string', default: '3' },
     'warm-up': { type: 'string', default: '2000' },
@@ -43,7 +43,7 @@ async function measureSize(nodes: number) {
   report('creating the teams');
   const users = await Users.create(site);
   report('warming up');
-  await callEach(0, (Number(values['warm-up']) * nodes) / NODES_PER_PART, CALLERS, users.visit);
+  await repeat(site, forEachPart(site, values['warm-up']), users.visit);
   report('measuring');
   await pause(3 * SETTLE_MS);
   const idle = await site.measure(() => pause(IDLE_MS, 0));
@@ -75,9 +75,10 @@ async function measureStep(
   step: (number: number) => Promise<void>,
   idle: Measurement,
 ): Promise<readonly Counters[]> {
+  const steps = forEachPart(site, values.count);
   const { byNode, count, seconds } = await site.measure(async () => {
-    await callEach(0, Number(values.count), CALLERS, step);
-    return pause(SETTLE_MS, Number(values.count));
+    await repeat(site, steps, step);
+    return pause(SETTLE_MS, steps);
   });
   return byNode.map((work, at) =>
     mapCounters((name) => (work[name] - (idle.byNode[at]![name] * seconds) / idle.seconds) / count),
@@ -89,10 +90,18 @@ async function endure(site: Site, users: Users, count: number): Promise<void> {
   const visits = Math.ceil(count / ENDURANCE_SAMPLES);
   for (let sample = 1; sample <= ENDURANCE_SAMPLES; sample++) {
     const startMs = performance.now();
-    await callEach(0, visits, CALLERS, users.visit);
+    await repeat(site, visits, users.visit);
     const rate = Math.round((1_000 * visits) / (performance.now() - startMs));
     report(`${sample * visits} visits, ${rate} a second; MB of each node: ${site.listMemoryMb().join(' ')}`);
   }
+}
+
+function forEachPart({ nodes }: Site, count: string): number {
+  return (Number(count) * nodes.length) / NODES_PER_PART;
+}
+
+function repeat(site: Site, count: number, step: (number: number) => Promise<void>): Promise<void> {
+  return callEach(0, count, forEachPart(site, values.callers), step);
 }
 
 function sumCpuMs(byNode: readonly Counters[]): number {
