@@ -8,6 +8,7 @@ import {
   type SubscriptionPosition,
 } from '../../protocol/index.js';
 import { methodId } from '../../rpc/index.js';
+import { alignDelay } from '../connection/align.js';
 import { describeTimeLimit, type GroupCallContext } from '../connection/group-call.js';
 import type { Route } from '../connection/nodes.js';
 import { addUser, type CallOptions, DEFAULT_TIMEOUT_MS } from '../connection/options.js';
@@ -84,7 +85,8 @@ export class SessionKeepAlive {
   /** Starts sending heartbeats while a session is open. */
   start(): void {
     if (this.#isClosed) return;
-    this.#timer = this.#options.ports.clock.after(this.#limit(HEARTBEAT_INTERVAL_MS), () => {
+    const { clock } = this.#options.ports;
+    this.#timer = clock.after(alignDelay(clock, this.#limit(HEARTBEAT_INTERVAL_MS)), () => {
       this.#timer = undefined;
       if (this.#isIdlePage && this.#elapsedMs < PULSE_WAIT_FACTOR * this.#limit(IDLE_INTERVAL_MS))
         return this.start();

@@ -8,6 +8,7 @@ import {
   withTimeout,
 } from '../../base/index.js';
 import type { Channel, ChannelPool } from '../../rpc/index.js';
+import { alignDelay } from './align.js';
 
 /** How long an unreachable address that was learned from the cluster is not tried again. */
 const UNREACHABLE_MS = 30_000;
@@ -545,7 +546,7 @@ export class MemberRefresher {
     if (this.#isStopped) return;
     const { clock, random } = this.#options;
     // Random, so that clients that started together spread their requests.
-    this.#timer = clock.after(REFRESH_MS * (0.5 + random()), () => {
+    this.#timer = clock.after(alignDelay(clock, REFRESH_MS * (0.5 + random())), () => {
       this.#maybeRefresh()
         .catch(() => this.invalidate())
         .finally(() => this.start());
