@@ -47,7 +47,7 @@ async function measureSize(nodes: number) {
   report('measuring');
   await pause(3 * SETTLE_MS);
   const idle = await site.measure(() => pause(IDLE_MS, 0));
-  const rounds = [];
+  const rounds: { readonly step: string; readonly byNode: readonly Counters[] }[] = [];
   for (let left = Number(values.rounds); left > 0; left--)
     for (const step of STEPS) rounds.push({ step, byNode: await measureStep(site, users[step], idle) });
   const medians = STEPS.map((step) => {

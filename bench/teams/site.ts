@@ -98,9 +98,7 @@ export class Site implements AsyncDisposable {
 
   /** Returns the resident memory of each node. */
   listMemoryMb(): readonly number[] {
-    const readKib = (pid: number) =>
-      sumMatches(readFileSync(`/proc/${pid}/status`, 'utf8'), /^VmRSS:\s*(\d+)/gm);
-    return this.nodes.map(({ pid }) => Math.round((1_024 * readKib(pid)) / 1e6));
+    return this.nodes.map(({ pid }) => Math.round((1_024 * readStatus(pid, 'VmRSS')) / 1e6));
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -159,9 +157,13 @@ export function mapCounters(getValue: (name: keyof Counters) => number): Counter
 function readProcess({ pid }: SiteNode): Pick<Counters, 'cpuMs' | 'wakeUps' | 'writes'> {
   return {
     cpuMs: readCpuMs([pid]),
-    wakeUps: sumMatches(readFileSync(`/proc/${pid}/status`, 'utf8'), /^voluntary_ctxt_switches:\s*(\d+)/gm),
+    wakeUps: readStatus(pid, 'voluntary_ctxt_switches'),
     writes: sumMatches(readFileSync(`/proc/${pid}/io`, 'utf8'), /^syscw: (\d+)/gm),
   };
+}
+
+function readStatus(pid: number, name: string): number {
+  return sumMatches(readFileSync(`/proc/${pid}/status`, 'utf8'), new RegExp(`^${name}:\\s*(\\d+)`, 'gm'));
 }
 
 async function fetchMetrics({ address }: SiteNode): Promise<Pick<Counters, 'entries' | 'listRuns'>> {

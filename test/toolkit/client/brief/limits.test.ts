@@ -64,12 +64,11 @@ it('a revocation ends the sessions in a part, whatever their timeout', async () 
 it('an erasure ends the sessions in a part', async () => {
   const { cluster, countInPart, visit } = await start();
   for (const user of ['ada', 'bob']) await visit(user, 10, { sessionTimeoutMs: 300_000 });
-  const { clock, network: transport, random } = cluster;
+  const { clock, network: transport } = cluster;
   const admin = new ClusterAdmin({
     addresses: [cluster.address('a')],
     token: 'admin',
     clock,
-    random,
     transport,
   });
   onTestFinished(() => admin.close());

@@ -264,12 +264,12 @@ function keepSessionAlive({ group, sessions }: Parts): AppendCheck {
 
 /** The request itself follows the seal, because the replicas may still have replies to its first commands. */
 function sealBriefSession(next: Append): Append {
-  return (request, proposal) => {
-    const { proposer, replica } = request.node;
-    if (!mustSeal(replica, proposal)) return next(request, proposal);
-    const sealing = proposer.proposeOwn({ kind: 'seal-session', session: getSession(proposal)! });
-    return sealing.then(() => next(request, proposal));
+  const sealFirst: Append = async (request, proposal) => {
+    await request.node.proposer.proposeOwn({ kind: 'seal-session', session: getSession(proposal)! });
+    return next(request, proposal);
   };
+  return (request, proposal) =>
+    (mustSeal(request.node.replica, proposal) ? sealFirst : next)(request, proposal);
 }
 
 function checkOrder({ sequencer }: Parts): AppendCheck {
