@@ -78,7 +78,10 @@ export class CommandExecutor {
   #isOpening = false;
   /** The calls of {@link holdUntil} that still wait. */
   #holdCount = 0;
-  /** The executors of all parts share it. Once it is `needed`, no new command gets a brief session. */
+  /**
+   * Shared by the executors of all parts. Once a lease is `needed`, no new command gets a brief session. Leases are
+   * `usual` from the first one on, and for a client that never has brief sessions.
+   */
   readonly #lease: { stage: 'unneeded' | 'needed' | 'usual' };
   /** Set while the commands that were sent in a brief session delay its replacement. */
   #leaving: Promise<void> | undefined;
@@ -134,8 +137,8 @@ export class CommandExecutor {
   }
 
   /**
-   * Sends no new command until these commands of other groups have settled, and then all in call order. Some of them
-   * will move here, and later commands must not overtake them.
+   * Sends no new command until these commands of other groups or sessions have settled, and then all in call order. Some
+   * of them will move here, and later commands must not overtake them.
    */
   holdUntil(earlier: readonly PendingCommand[]): void {
     void this.#hold(earlier);
@@ -166,14 +169,14 @@ export class CommandExecutor {
     }
   }
 
-  /** Replaces a brief session as soon as all commands that were sent in it have settled. No command changes sessions in doubt. */
+  /** Replaces a brief session once the commands that were sent in it have settled: only that session has their replies. */
   async #leaveBriefSession(): Promise<void> {
     const pipeline = this.#pipeline;
     if (!pipeline || !this.#sessions.isBrief) return;
     await (this.#leaving ??= this.#hold(this.#sent, () => {
       this.#leaving = undefined;
       if (this.#pipeline !== pipeline) return;
-      // It may be about to take commands from the queue.
+      // The pipeline may be about to take commands from the queue.
       pipeline.close();
       if (pipeline.hasAbandoned) this.#sessions.abandon();
       else this.#sessions.release();

@@ -38,7 +38,7 @@ const ENTRY_WORK_MS = 0.25;
 const BYTE_WORK_MS = 40 / (1 << 20);
 /** Even a user who may call nothing can open sessions, so they cost more. */
 const SESSION_WORK_MS = 5;
-/** Also bounds the brief sessions that a user can open before the oldest may end: see `surplus-sessions.ts`. */
+/** This charge also bounds the brief sessions that a user can open before the oldest may end: see `surplus-sessions.ts`. */
 const BRIEF_SESSION_WORK_MS = 1;
 /** For a user far above a quota, this many sessions cost the `loggedBytes` of an hour. */
 const SESSIONS_IN_DEBT = 60;

@@ -103,10 +103,8 @@ function checkOwnership({ node, proposal }: CommandRequest): void {
   const { ownership } = node.replica.features;
   const session = getSession(proposal);
   const isBrief = proposal.kind === 'open-session' ? proposal.isBrief : isBriefSession(session!);
-  if (!isBrief && proposal.kind === 'close-session') ownership.assertRoot('open or close sessions');
+  if (!('origin' in proposal) && !isBrief) ownership.assertRoot('open or close sessions');
   ownership.assertReady(session);
-  // After the readiness, because a client gives up its brief sessions for good at this error.
-  if (!isBrief && proposal.kind === 'open-session') ownership.assertRoot('open or close sessions');
   if (proposal.kind === 'command') ownership.assertNotFrozen();
 }
 

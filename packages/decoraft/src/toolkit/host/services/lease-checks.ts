@@ -4,8 +4,11 @@ import { getOriginal, needsSession, type Replica } from '../../state-machine/ind
 
 /** Whether a request for a brief session gets one. Otherwise the root opens a lease, and a part refuses. */
 export function grantsBriefSession(replica: Replica, { first }: OpenSessionProposal): boolean {
+  const { isChild, isReady } = replica.features.ownership;
+  // A new part has no semantics yet. It tells the client to retry, whereas a refusal would be for good.
+  if (!isReady) return true;
   if (!replica.semantics.sessions.mayBeBrief) return false;
-  return replica.features.ownership.isChild || !first?.calls.some((call) => needsLease(replica, call));
+  return isChild || !first?.calls.some((call) => needsLease(replica, call));
 }
 
 /** Whether a proposal needs a lease, but names a brief session that would still run it. */
@@ -18,7 +21,7 @@ export function mustSeal(replica: Replica, proposal: Proposal): boolean {
 
 /**
  * A machine without rollback must not even begin such a command. The replicas cannot decide that, because their builds
- * may differ. They only stop the commands of users that the generator has missed: see `Command.needsLease`.
+ * may differ. They stop the commands that can roll back and that this check misses: see `Command.needsLease`.
  */
 function needsLease({ dispatcher, features, keys, machines }: Replica, received: Call): boolean {
   try {

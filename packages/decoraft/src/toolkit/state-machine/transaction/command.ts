@@ -156,7 +156,7 @@ export class Command implements ObstructedCommand, InstanceCall, UserCall {
     return (this.#context ??= createContext(this));
   }
 
-  /** The leader has checked the commands that cannot roll back: see `host/services/lease-checks.ts`. */
+  /** False for a command that cannot roll back, which the leader has checked: see `host/services/lease-checks.ts`. */
   get isInBriefSession(): boolean {
     return this.session !== undefined && isBriefSession(this.session) && this.canRollBack;
   }

@@ -39,7 +39,7 @@ export function addInstance(
 ): InstanceChange {
   const Fields = command.hasLogs ? LoggedFields : CheckpointedFields;
   const change = command.add(call);
-  // That hook may release whatever the command creates, also without a stored session.
+  // `sessionEnded()` may release whatever the command creates, also without a stored session.
   if (call.machine.instance.sessionEnded && command.isInBriefSession) command.needsLease = true;
   change.record = stored && openRecord(change, stored);
   change.fields = new Fields(call.machine, observers, command.group.proxies);
