@@ -15,7 +15,7 @@ const TOKEN = JSON.stringify({ id: 'page', roles: ['decoraft:admin'] });
 /** The shortest. A page replaces its brief session after a third of it without a command. */
 const SESSION_TIMEOUT_MS = 5_000;
 
-/** What the writer of a command has learned. */
+/** The outcome of a command, as its writer has seen it. */
 interface Receipt extends Line {
   readonly key: string;
   readonly hasRun: boolean;

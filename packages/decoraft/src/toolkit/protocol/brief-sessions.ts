@@ -7,7 +7,7 @@
  * Most pages only need the filter. A *brief* session is nothing else. It lives in the group that runs its commands, has
  * no heartbeats, and ends without a call of any machine.
  *
- * 1. A client asks for a brief session with its first commands. The reply names the session. It is a lease if the root
+ * 1. A client requests a brief session with its first commands. The reply names the session. It is a lease if the root
  *    has no brief sessions yet, or if those commands need one. A part without brief sessions refuses.
  * 2. A command that needs a lease *seals* the brief session. From then on, that session still returns its kept replies,
  *    but answers all other requests with {@link createLeaseError}. So none of these has run, and none ever will.

@@ -88,7 +88,7 @@ export interface OpenSessionProposal {
   readonly timeoutMs: number;
   /** See `ConnectOptions.reservedSession`. */
   readonly isReserved?: boolean;
-  /** Asks for a brief session, which excludes {@link isReserved}. If there is one, the reply has its ID as its value. */
+  /** Requests a brief session, which excludes {@link isReserved}. If there is one, the reply has its ID as its value. */
   readonly isBrief?: boolean;
   /** The reply to a repeated ticket has the ID of the ticket's session as its value. */
   readonly ticket?: SessionTicket | undefined;
@@ -292,7 +292,7 @@ const CLIENT_KIND = {
 /** The first byte of all other proposals. Their kind follows as text, and then their fields in the canonical encoding. */
 const LEADER_KIND = 100;
 
-/** The kind of session that a client asks for. Nodes with semantics 2 take every unknown number for `lease`. */
+/** The kind of session that a client requests. Nodes with semantics 2 take every unknown number for `lease`. */
 const SESSION_KIND = { lease: 0, reserved: 1, brief: 2 } as const;
 
 function toSessionKind({ isBrief, isReserved }: OpenSessionProposal): number {

@@ -216,7 +216,7 @@ export class SessionQuotas {
    * Must be called regularly on the leader of a root. Returns the leases to end, so that a user without one can open
    * one. Shares alone cannot ensure that: the first users may take many sessions while the group is still empty.
    *
-   * The users with the most sessions lose their newest (max-min fairness), and nobody loses the only one.
+   * The users with the most sessions lose their newest (max-min fairness), and no user loses the only one.
    */
   selectDisplaced({ limits, sessions }: Replica): readonly SessionId[] {
     const room = withoutReserve(limits.current.sessions);
