@@ -55,7 +55,7 @@ it('stops all sign-ups at the quota of one user, but no login or reset of a pass
   await auth.api.signInEmail({ body: getCredentials('ada') });
 });
 
-it('signs up and edits while other users hold all sessions', async () => {
+it('signs up while other users hold all leases', async () => {
   const { auth, cluster } = await start({ groupLimits: { sessions: 10 } });
   await signUp(auth, 'ada');
   const connectUser = async (id: string) => cluster.connect({ token: await cluster.createToken(id, 'user') });
@@ -65,9 +65,8 @@ it('signs up and edits while other users hold all sessions', async () => {
     .poll(async () => (await pages[0]!.client.info()).sessions?.limit, { timeout: 10_000 })
     .toBe(10);
   const leases = await Promise.allSettled(
-    pages.slice(1).map(({ client }) => client.confirmSession({ timeoutMs: 500 })),
+    pages.map(({ client }) => client.confirmSession({ timeoutMs: 500 })),
   );
   expect(leases.map(({ status }) => status)).toContain('rejected');
-  await pages[0]!.vault.write('key', 'needs no lease');
   await signUp(auth, 'bob');
 });

@@ -31,13 +31,14 @@ export const sessionsCommand = defineClusterCommand({
       ]);
       return report(totals, format(['PRINCIPAL'], 'SESSIONS', rows));
     }
-    const rows = sessions.map((each) => [
+    const records = sessions.map((each) => ({ ...each, kind: isBrief(each) ? 'brief' : 'lease' }));
+    const rows = records.map((each) => [
       qualify(each.group, each.id),
-      isBrief(each) ? 'brief' : 'lease',
+      each.kind,
       formatNumber(each.timeoutMs),
       ...formatUsage(each),
     ]);
-    return report(sessions, format(['SESSION', 'KIND'], 'TIMEOUT MS', rows));
+    return report(records, format(['SESSION', 'KIND'], 'TIMEOUT MS', rows));
   },
 });
 

@@ -31,6 +31,22 @@ it('visits use neither the limit nor the quota of sessions', async () => {
   expect(countSessions()).toEqual({ brief: 10, leases: 1 });
 });
 
+it.each(['the root', 'a part'])('a page whose lease is refused keeps editing in %s', async (place) => {
+  const { cluster, open, split } = await startSite({ quotas: { sessions: 1 } });
+  if (place === 'a part') await split();
+  const holder = await open();
+  await cluster.during(holder.desk.hold('first'));
+  const { desk, page } = await open();
+  const refusal = { code: 'Overloaded', data: { quota: 'sessions' }, mayHaveHappened: false };
+  for (const use of [() => desk.hold('refused'), () => desk.onNoted().ready, () => page.confirmSession()]) {
+    await expect(cluster.during<unknown>(use())).rejects.toMatchObject(refusal);
+    await cluster.during(desk.note('plain'));
+  }
+  await cluster.during(holder.page.close());
+  await cluster.during(desk.hold('second'));
+  expect(await cluster.during(desk.read())).toEqual(['first', 'plain', 'plain', 'plain', 'second']);
+});
+
 it('a user above her quota loses the sessions that she has used least recently, once they are idle', async () => {
   const { cluster, countInPart, open, visit } = await start({ quotas: { sessions: 3 } });
   const busy = getDesk((await open()).page, IN_SECOND);

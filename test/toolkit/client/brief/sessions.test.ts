@@ -198,8 +198,9 @@ describe.each(['the root', 'a part'])('the change to a lease in %s', (place) => 
   });
 });
 
-it('an idempotency key does not keep the demand for a lease', async () => {
-  const { cluster } = await startSite({ http: true });
+it('a command with an idempotency key goes straight to its part, and the key keeps no demand for a lease', async () => {
+  const { cluster, countSessions, split } = await startSite({ http: true });
+  await split();
   const post = async () => {
     const request = new Request('http://localhost/api/desks/team%2Fdesk/holdInSecret', {
       method: 'POST',
@@ -211,6 +212,7 @@ it('an idempotency key does not keep the demand for a lease', async () => {
   const session = await post();
   expect(session).toEqual(expect.toSatisfy((id) => id > 0 && isLease(id)));
   expect(await post()).toBe(session);
+  expect(countSessions()).toEqual({ brief: 0, leases: 1 });
 });
 
 it('a group without brief sessions serves pages with leases, until it has switched', async () => {

@@ -528,6 +528,7 @@ async function runKeyed(call: ApiCall, key: string): Promise<unknown> {
     name: ONCE.name,
     args,
     key: call.entity,
+    keyMachine: getFirstName(call.target),
   });
 }
 

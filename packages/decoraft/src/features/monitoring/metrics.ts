@@ -467,7 +467,7 @@ function writeClients(out: MetricsWriter, { node, readCounts, replica }: GroupSt
   const backlog = subscriptions.reduce((max, { pendingCount }) => Math.max(max, pendingCount), 0);
   const { sessions } = replica;
   const leases = [...sessions.leases()].filter(({ id }) => sessions.get(id));
-  out.gauge('decoraft_sessions', 'Open sessions with heartbeats.', leases.length);
+  out.gauge('decoraft_sessions', 'Open leases. Each part repeats those of its root.', leases.length);
   out.gauge('decoraft_brief_sessions', 'Open sessions that only filter repeats.', sessions.briefCount);
   out.gauge(
     'decoraft_live_streams',

@@ -162,8 +162,7 @@ export class CommandExecutor {
   async openLease(): Promise<SessionId> {
     this.#requireLease();
     for (;;) {
-      const session = await this.#sessions.open();
-      this.#adoptSession(session);
+      const session = await this.#open();
       if (!isBriefSession(session)) return session;
       await this.#leaveBriefSession();
     }
@@ -358,7 +357,7 @@ export class CommandExecutor {
 
   async #tryOpenSession(): Promise<void> {
     try {
-      this.#adoptSession(await this.#sessions.open());
+      await this.#open();
     } catch (thrown) {
       const error = DecoraftError.from(thrown);
       const isTemporary = isTemporaryFailure(error);
@@ -366,6 +365,18 @@ export class CommandExecutor {
         if (isTemporary) command.lastError = error;
         else this.#cancel(command, command.mayBeApplied ? command.createFailedError(error) : error);
       }
+    }
+  }
+
+  async #open(): Promise<SessionId> {
+    try {
+      const session = await this.#sessions.open();
+      this.#adoptSession(session);
+      return session;
+    } catch (thrown) {
+      // A limit may refuse the first lease for a long time. The commands that need none must not wait for it.
+      if (this.#lease.stage === 'needed') this.#lease.stage = 'unneeded';
+      throw thrown;
     }
   }
 
