@@ -89,6 +89,13 @@ export const BRIEF_SESSIONS: readonly Mutation[] = [
     replace: '',
   },
   {
+    name: 'brief: the first command for a part runs in a restored cluster',
+    test: `${TESTS}/sessions.test.ts`,
+    file: EXECUTOR,
+    find: 'if (root && seen.cluster === 0) await confirmNode(route);',
+    replace: '',
+  },
+  {
     name: 'brief: a user loses a session that she has just used',
     test: `${TESTS}/limits.test.ts`,
     file: `${TOOLKIT}/host/duties/surplus-sessions.ts`,

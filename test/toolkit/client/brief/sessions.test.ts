@@ -235,3 +235,24 @@ it('a group without brief sessions serves pages with leases, until it has switch
   await cluster.during(getDesk((await open()).page, findKeys(2)[1]).note('new'));
   expect(countSessions('main--2')).toEqual({ brief: 1, leases: 2 });
 });
+
+it.each(['used', 'unused'])(
+  'no command for a %s part runs in a cluster that has replaced its own',
+  async (which) => {
+    const { cluster, open, replace, split } = await startSite();
+    await split();
+    const { link, page } = await open();
+    const [used, unused] = findKeys(2).map((key) => getDesk(page, key).with({ timeoutMs: 120_000 }));
+    await cluster.during(used!.note('old'));
+    link.isDown = true;
+    link.cut();
+    const desk = which === 'used' ? used! : unused!;
+    const noting = catchError(desk.note('late'));
+    await replace();
+    await split();
+    link.isDown = false;
+    const error = { code: 'SessionExpired', data: { reset: 'clusterChanged' }, mayHaveHappened: false };
+    expect(await cluster.during(noting)).toMatchObject(error);
+    expect(await cluster.during(desk.note('new'))).toBe(1);
+  },
+);

@@ -1,5 +1,6 @@
 import { Locks, ReplicatedMap } from '@decoraft/collections';
 import type { Cluster, ConnectOptions, Dialer } from 'decoraft/client';
+import { createRefusal } from 'decoraft/internal/base';
 import type { NodeDescription } from 'decoraft/internal/node';
 import { getSlot, isBriefSession, SLOT_COUNT } from 'decoraft/internal/protocol';
 import type { Connection } from 'decoraft/internal/rpc';
@@ -28,6 +29,7 @@ export function findKeys(parts: number): readonly string[] {
 
 /** The network of one page. */
 export class Link implements Dialer {
+  isDown = false;
   losesResponses = false;
   /** While this is set, it collects the requests instead of sending them. */
   delayed: (() => void)[] | undefined;
@@ -39,6 +41,7 @@ export class Link implements Dialer {
   }
 
   readonly dial: Dialer['dial'] = async (address, events, options) => {
+    if (this.isDown) throw createRefusal('Unavailable', 'offline');
     let isAbandoned = false;
     const message = (bytes: Uint8Array) => void (this.losesResponses || isAbandoned || events.message(bytes));
     const connection = await this.#network.dial(address, { ...events, message }, options);
@@ -110,5 +113,10 @@ export async function startSite(more: Partial<NodeDescription> = {}) {
     countSessions,
     split: (group = 'main') => cluster.during(cluster.assembled('a').splitGroup(group)),
     restart: () => cluster.closeNode('a').then(start),
+    async replace() {
+      await cluster.stopNode('a');
+      cluster.loseDisk('a');
+      await start();
+    },
   };
 }

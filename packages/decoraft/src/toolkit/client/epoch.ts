@@ -1,8 +1,10 @@
-import { DecoraftError, getErrorMessageWithoutCode, onAbort } from '../base/index.js';
+import { createRefusal, DecoraftError, getErrorMessageWithoutCode, onAbort } from '../base/index.js';
 import { GROUP_METHOD, type GroupInfo } from '../protocol/index.js';
 import { decodeValue, methodId } from '../rpc/index.js';
 import type { SessionExpired } from './commands/session.js';
+import { findRoutes } from './connection/known-routes.js';
 import type { LastSeenIndex } from './connection/last-seen-index.js';
+import type { Route } from './connection/nodes.js';
 import type { CallOptions } from './connection/options.js';
 import type { Reset } from './connection/reset.js';
 import { ATTEMPT_TIMEOUT_MS } from './connection/retry.js';
@@ -12,7 +14,7 @@ const INFO = methodId(GROUP_METHOD.info);
 /** How long `close` waits for the cluster to close the session. */
 const CLOSE_TIMEOUT_MS = 2_000;
 
-export interface EpochOptions extends Omit<GroupClientOptions, 'ended' | 'verifyCluster'> {
+export interface EpochOptions extends Omit<GroupClientOptions, 'confirmNode' | 'ended' | 'verifyCluster'> {
   readonly onNewCluster: (cluster: number) => void;
   /** Not called for the session that ends with the epoch. */
   readonly onExpired: (event: SessionExpired) => void;
@@ -34,7 +36,10 @@ export class Epoch {
   readonly #ended = new AbortController();
   /** Aborts when the epoch ends or the connection closes. */
   readonly #stopped = new AbortController();
-  #verifying: Promise<void> | undefined;
+  /** The latest check of the cluster. */
+  #verifying = Promise.resolve();
+  /** Whether that check still waits for the one before it. */
+  #isVerificationQueued = false;
 
   constructor(options: EpochOptions) {
     this.#options = options;
@@ -47,6 +52,7 @@ export class Epoch {
       ports: { ...options.ports, closed: this.#stopped.signal },
       ended: this.ended,
       verifyCluster: () => this.verifyCluster(),
+      confirmNode: (route) => this.#confirmNode(route),
       onNewCluster: (cluster) => this.#reportNewCluster(cluster),
     });
     this.root.commands.onExpired((event) => {
@@ -72,6 +78,7 @@ export class Epoch {
     for (const group of all) group.commands.interrupt(reset);
     const message = `the session has ended: ${getErrorMessageWithoutCode(cause)}`;
     const error = new DecoraftError('SessionExpired', message, { cause, data: cause.data });
+    for (const group of all) group.commands.expireBriefSession(error);
     if (session !== undefined) commands.expireSession(session, error);
     this.#stopped.abort();
     for (const { events } of all) events.close();
@@ -89,10 +96,24 @@ export class Epoch {
     return decodeValue(await this.root.queries.callNode(address, INFO, 'info', options)) as GroupInfo;
   }
 
-  /** See `GroupCallContext.verifyCluster`. */
+  /** See `GroupCallContext.verifyCluster`. A check that is already running may have found no node that serves. */
   verifyCluster(): Promise<void> {
-    this.#verifying ??= this.#verifyCluster().finally(() => (this.#verifying = undefined));
-    return this.#verifying;
+    if (this.#isVerificationQueued) return this.#verifying;
+    this.#isVerificationQueued = true;
+    return (this.#verifying = this.#verifying.then(() => {
+      this.#isVerificationQueued = false;
+      return this.#verifyCluster();
+    }));
+  }
+
+  /** See `CommandExecutorOptions.confirmNode`. */
+  async #confirmNode({ address, channel }: Route): Promise<void> {
+    const { cluster } =
+      findRoutes(channel, this.#options.service) ??
+      (await this.fetchInfo(address, { timeoutMs: ATTEMPT_TIMEOUT_MS }));
+    if (cluster === 0) throw createRefusal('Unavailable', `${address} belongs to no cluster yet`);
+    if (this.seen.checkCluster({ cluster })) await this.verifyCluster();
+    this.seen.note({ cluster, index: 0 });
   }
 
   async #verifyCluster(): Promise<void> {

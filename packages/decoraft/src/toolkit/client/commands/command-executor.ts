@@ -32,6 +32,7 @@ import {
   routeToLeader,
   type KeyRouter,
 } from '../connection/group-call.js';
+import type { Route } from '../connection/nodes.js';
 import type { CallOptions } from '../connection/options.js';
 import type { Reset } from '../connection/reset.js';
 import { ATTEMPT_TIMEOUT_MS, isAboveQuota, type RetryAttempt, retryCall } from '../connection/retry.js';
@@ -55,6 +56,11 @@ export interface CommandExecutorOptions extends GroupCallContext {
   readonly router: KeyRouter<CommandExecutor>;
   /** For the child of a split group: the executor of the root, whose lease it uses. */
   readonly root: CommandExecutor | undefined;
+  /**
+   * Rejects unless a node belongs to the cluster of the root. A part has a cluster ID of its own, so its first reply
+   * would not show that a restored cluster has run the commands.
+   */
+  readonly confirmNode: (route: Route) => Promise<void>;
   /** See `RangeWaits.wait`. */
   readonly waitForRanges: (command: PendingCommand, slots: SlotRange) => Promise<void>;
 }
@@ -200,6 +206,11 @@ export class CommandExecutor {
     const cluster = getDetail(error, 'cluster');
     if (typeof cluster === 'number') this.#options.onNewCluster?.(cluster);
     this.#sessions.expire(session, error);
+  }
+
+  /** Ends the brief session, if any, at a reset. */
+  expireBriefSession(error: DecoraftError): void {
+    if (this.#sessions.isBrief) this.#sessions.expire(this.#sessions.session!, error);
   }
 
   /** Queues a command for the batch of this turn. */
@@ -495,9 +506,10 @@ export class CommandExecutor {
   }
 
   async #proposeOnce(proposal: ClientProposal, attempt: RetryAttempt): Promise<Reply> {
-    const { nodes, seen, verifyCluster } = this.#options;
+    const { confirmNode, nodes, root, seen, verifyCluster } = this.#options;
     const routing = routeToLeader(nodes, attempt.number, attempt.signal);
     const route = await awaitRoute(this.#options, attempt, routing);
+    if (root && seen.cluster === 0) await confirmNode(route);
     const send = (sent: ClientProposal) =>
       callGroup(this.#options, route, PROPOSE, encodeClientProposal(sent), attempt);
     const sending =

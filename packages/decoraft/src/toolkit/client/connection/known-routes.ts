@@ -1,6 +1,11 @@
 import { type ChildGroup, type GroupRoutes, hasSlot, machineId } from '../../protocol/index.js';
-import { decodeValue } from '../../rpc/index.js';
+import { type Channel, decodeValue } from '../../rpc/index.js';
 import type { GroupCallContext } from './group-call.js';
+
+/** @param root The service of a group. */
+export function findRoutes({ routes }: Channel, root: number): GroupRoutes | undefined {
+  return routes && (decodeValue(routes) as GroupRoutes[]).find(({ service }) => service === root);
+}
 
 /** The routes of a split group from the hello of a node. Replies with `Moved` correct whatever they lack. */
 export class KnownRoutes {
@@ -29,9 +34,7 @@ export class KnownRoutes {
     const { nodes, seen, service } = this.#root;
     const [address] = nodes.connectedAddresses;
     if (address === undefined) return;
-    const { routes: encoded } = nodes.findConnected(address)!.channel;
-    const routes =
-      encoded && (decodeValue(encoded) as GroupRoutes[]).find((each) => each.service === service);
+    const routes = findRoutes(nodes.findConnected(address)!.channel, service);
     this.#machines = new Map();
     if (!routes || seen.checkCluster(routes)) return;
     // A client that only calls parts must also notice when another cluster has replaced this one.
