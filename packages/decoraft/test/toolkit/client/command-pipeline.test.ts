@@ -39,6 +39,7 @@ function prepare(seed: number): void {
     window: DEFAULT_WINDOW,
     root: undefined,
     router: { find: () => commands, follow: () => undefined },
+    confirmNode: async () => undefined,
     waitForRanges: async () => undefined,
   });
 }
