@@ -58,7 +58,7 @@ try {
   const expected: Expected = { results: await run(), hashes: await readHashes() };
   writeFileSync(join(directory, 'expected.json'), `${JSON.stringify(expected, undefined, 2)}\n`);
   writeFileSync(join(directory, 'constants.json'), `${JSON.stringify(getNewestSemantics(), undefined, 2)}\n`);
-  const filter = (path: string): boolean => !['scratch', 'lock'].includes(basename(path));
+  const filter = (path: string): boolean => !['scratch', 'lock', '.gitignore'].includes(basename(path));
   cpSync(directory, RECORDING, { recursive: true, filter });
   console.log(`Recorded ${RECORDING}.`);
 } finally {

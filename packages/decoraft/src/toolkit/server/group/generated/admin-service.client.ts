@@ -69,7 +69,7 @@ export class AdminServiceClient extends ServiceClient {
 
   /**
    * Ends all sessions of a principal, with their subscriptions and locks. The principal can open new ones, unless
-   * `isRevoked` refuses it.
+   * `isRevoked` refuses it. Each part of a split group has brief sessions of its own, and needs its own call.
    *
    * @returns The number of sessions.
    * @see {@link AdminService.endSessions}
