@@ -13,7 +13,7 @@
  *
  * The child's log starts far above the parent's index, so event positions and fencing tokens never go back.
  *
- * The queues stay. `messages.ts` passes messages through them, and `root.ts` sessions and settings down, and
+ * The queues stay. `messages.ts` passes messages through them, and `root.ts` leases and settings down, and
  * the events of named subscriptions up. `exchange.ts` applies the entries. The leader's part, which only carries
  * bytes, is `features/placement/node/courier.ts`.
  */

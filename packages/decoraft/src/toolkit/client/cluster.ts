@@ -598,7 +598,8 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
    *   with `Unavailable` when nine tenths of the session's timeout have passed since the last confirmed
    *   heartbeat was sent. The session may survive; call again for a new signal. It also aborts with
    *   `SessionExpired` if the session ends in another way, and with `Cancelled` when this connection closes.
-   * @throws DecoraftError `SessionExpired` without a session, `Unavailable` if no leader confirms it in time.
+   * @throws DecoraftError `SessionExpired` without a session, `Unavailable` if no leader confirms it in time,
+   *   `Overloaded` if a limit refuses the change to a lease.
    */
   confirmSession(options: CallOptions = {}): Promise<AbortSignal> {
     return this.#guarded(options, () => this.root.events.confirmSession(options));

@@ -51,7 +51,8 @@ export interface ConnectOptions extends ClientCredentials {
    * How long the cluster keeps this client's session without a heartbeat, in milliseconds: 5,000 to 86,400,000;
    * 30,000 by default. When the session expires, its locks are released, and pending commands and loops over events
    * fail with `SessionExpired`. The client opens a new session, and registers its callbacks and ephemeral entries
-   * again. Lower values free the locks of crashed clients sooner.
+   * again. Lower values free the locks of crashed clients sooner. A brief session has no heartbeats, and ends after
+   * this time without a command.
    */
   readonly sessionTimeoutMs?: number;
   /**

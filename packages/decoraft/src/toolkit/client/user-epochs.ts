@@ -3,7 +3,7 @@ import type { Epoch } from './epoch.js';
 
 /** An idle epoch closes after one to two such periods. Until then, the user's next request finds its session. */
 const IDLE_MS = 5_000;
-/** Each idle epoch may hold one of the group's sessions, which all backends share. */
+/** Each idle epoch takes memory, and may hold one of the group's leases, which all backends share. */
 const MAX_IDLE = 256;
 
 /** The use of an epoch by one call, subscription or live query. */

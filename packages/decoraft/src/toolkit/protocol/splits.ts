@@ -1,7 +1,7 @@
 /**
  * A split divides the entities of a group by the hashes of their partitions, called slots. The groups form a tree:
  * each child holds slots that its parent has held before. The root keeps the name that users know, the single
- * machines, the named subscriptions, and the life cycle of sessions. `features/split/` has the algorithm.
+ * machines, the named subscriptions, and the life cycle of leases. `features/split/` has the algorithm.
  */
 import {
   type ByteReader,
@@ -106,7 +106,7 @@ export interface QueueProgress {
 
 /**
  * The queues from a group to a neighbour in the tree. A message may wait for an upgrade, and an event for a
- * consumer, so each kind has its own, and neither delays the `state`: entities, sessions and settings.
+ * consumer, so each kind has its own, and neither delays the `state`: entities, leases and settings.
  */
 export type Lane = 'state' | 'messages' | 'events';
 

@@ -1,6 +1,6 @@
 /**
- * Bounds the brief sessions of a group. No client closes one, so a limit that refused new sessions would refuse a user
- * who only reloads often. The leader ends the least recently used ones instead.
+ * Bounds the brief sessions of a group. A page leaves its session open, so a limit that refused new ones would refuse
+ * a user who only reloads often. The leader ends the least recently used ones instead.
  */
 import type { Principal } from '../../base/index.js';
 import { isBriefSession, type SessionId } from '../../protocol/index.js';

@@ -48,7 +48,7 @@ const SESSIONS_IN_DEBT = 60;
  */
 const CHECK_MS = 5_000;
 
-/** The part of the users' sessions that the leader keeps free for those who have none. */
+/** The leader keeps this part of the room for leases free, so that each user can open a first one. */
 const FREE_SESSIONS_SHARE = 1 / 50;
 
 /** Operators see these refusals. After the others, a retry succeeds within moments. */
