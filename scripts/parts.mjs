@@ -72,6 +72,10 @@ export const BENCHMARKS = {
   placement: ['groups that spread over nodes', 'npx tsx bench/placement/main.ts'],
   reads: ['queries at each consistency level', 'npx tsx bench/reads/main.ts'],
   restart: ['the start of a node with a long log', 'npx tsx bench/restart/main.ts'],
+  servers: [
+    'a plain server, against gRPC, Connect, ws and Socket.IO',
+    'npm install --prefix bench/servers --no-package-lock --silent && npx tsx bench/servers/main.mjs',
+  ],
   rpc: ['the RPC layer, against bare ws', 'npx tsx bench/rpc/main.ts'],
   runs: ['many waiting runs of a workflow', 'npx tsx bench/state/runs.ts'],
   security: ['the cost of TLS', 'npx tsx bench/security/main.ts'],

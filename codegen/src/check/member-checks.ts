@@ -41,6 +41,7 @@ const SERVICE_CLIENT_MEMBERS: ReadonlySet<string> = new Set([
   'serverStream',
   'clientStream',
   'bidirectionalStream',
+  '$subscribe',
 ]);
 
 const SERVICE_MEMBERS: ReadonlySet<string> = new Set(['methods', 'context', 'ignoresContext']);
@@ -146,7 +147,7 @@ function describeUnreadableError({ kind, name, position }: UnreadableError): Mem
 /** Whether checking the types of a member makes sense, given its other problems. */
 export function hasReadableTypes(kind: ClassModel['kind'], member: MemberModel): boolean {
   const hidingTraits: readonly MemberTrait[] = ['static', 'generic', 'overloaded', 'computed-name'];
-  const isCallable = member.form === 'method' || (member.form === 'event' && kind === 'machine');
+  const isCallable = member.form === 'method' || member.form === 'event';
   const isHidden = member.traits.some((trait) => hidingTraits.includes(trait));
   return isCallable && !isHidden && !isInvalidGenerator(kind, member);
 }
@@ -167,7 +168,9 @@ function checkDecorators(kind: ClassModel['kind'], { decorators }: MemberModel):
   const [first, second] = decorators;
   const problems = [
     ...decorators.flatMap(checkConsistency),
-    ...decorators.filter(({ name }) => (name === 'rpc') !== (kind === 'service')).map(createMisplacedProblem),
+    ...decorators
+      .filter(({ name }) => name !== 'sub' && (name === 'rpc') !== (kind === 'service'))
+      .map(createMisplacedProblem),
   ];
   if (!first || !second) return problems;
   const twice: MemberProblem = {
@@ -276,9 +279,8 @@ const SERVICE_TRAIT_PROBLEMS: Readonly<Partial<Record<MemberTrait, MemberProblem
 function checkForm({ form, decorators }: MemberModel): readonly MemberProblem[] {
   const kind = decorators[0]?.name;
   if (!kind) {
-    const message = 'is an event, but only machines have events';
-    const remedy = 'Return a stream: `@rpc async *changes(): AsyncGenerator<Change> { … }`.';
-    return [{ code: 'decorator-misplaced', message, remedy }];
+    const message = 'is an event without a decorator, so no client can subscribe to it';
+    return [{ code: 'decorator-misplaced', message, remedy: 'Decorate it with @sub.' }];
   }
   if (kind === 'sub') return checkEventForm(form);
   if (form === 'method') return [];

@@ -50,12 +50,34 @@ function emitFactory(each: AppClass, imports: Imports): readonly string[] {
 
 /** Emits `AppClient` and `createAppClient`. The file imports only clients, so it runs in browsers. */
 export function emitAppClient(classes: readonly AppClass[], file: OutputFile): string {
-  const imports = new Imports(file, ['AppClient', 'createAppClient']);
+  const imports = new Imports(file, ['AppClient', 'AppServices', 'createAppClient']);
   const cluster = imports.type('decoraft/client', 'Cluster');
   const options = imports.type('decoraft/client', 'CallOptions');
   const base = imports.type(CLIENT_RUNTIME, 'CombinedClients');
   const combine = imports.value(CLIENT_RUNTIME, 'combineClients');
+  const services = classes.filter(({ registration }) => registration.kind === 'service');
+  const node = services.length > 0 ? imports.type('decoraft/client', 'ClusterNode') : undefined;
   const clients = classes.map((each) => emitClientParts(each, imports));
+  const documentation =
+    '/** Returns the clients for a connection. Sends nothing. `defaults` applies to all of their calls. */';
+  const head = [
+    documentation,
+    `export function createAppClient(cluster: ${cluster}, defaults: ${options} = {}): AppClient {`,
+  ];
+  // `ReturnType` takes the last overload, so that is the one with all clients.
+  const overloadedHead = [
+    '/** The clients of the services, which are all that a single server has. */',
+    `export interface AppServices extends ${base} {`,
+    ...indent(services.map((each) => emitClientParts(each, imports).property)),
+    '}',
+    '',
+    '/** Returns the clients for `cluster.node(address)` or `ring.node(key)`. Sends nothing. */',
+    `export function createAppClient(node: ${node}, defaults?: ${options}): AppServices;`,
+    documentation,
+    `export function createAppClient(cluster: ${cluster}, defaults?: ${options}): AppClient;`,
+    `export function createAppClient(target: ${cluster} | ${node}, defaults: ${options} = {}): AppClient {`,
+    `  const cluster = target as ${cluster};`,
+  ];
   return wrapLines([
     ...HEADER,
     ...imports.emit(),
@@ -65,8 +87,7 @@ export function emitAppClient(classes: readonly AppClass[], file: OutputFile): s
     ...indent(clients.map(({ property }) => property)),
     '}',
     '',
-    '/** Returns the clients for a connection. Sends nothing. `defaults` applies to all of their calls. */',
-    `export function createAppClient(cluster: ${cluster}, defaults: ${options} = {}): AppClient {`,
+    ...(node ? overloadedHead : head),
     ...indent([
       `return ${combine}<AppClient>(defaults, {`,
       ...indent(clients.map(({ factory }) => factory)),

@@ -73,10 +73,23 @@ function createProperty(name: string, type: TypeModel): PropertyModel {
   return { name, type, isOptional: false, isReadonly: true };
 }
 
-/** Names that are imported from the runtime when an event needs them. */
-interface Runtime {
-  readonly subscription: () => string;
-  readonly unsubscribe: () => string;
+/** The names that the methods of events import from the runtime. */
+interface EventNames {
+  readonly subscription: string;
+  readonly unsubscribe: string;
+}
+
+/** Returns `undefined`, and imports nothing, if no member is an event. */
+export function importEventNames(
+  members: readonly MemberModel[],
+  imports: Imports,
+  client: string,
+): EventNames | undefined {
+  if (!members.some((member) => getKind(member) === 'sub')) return undefined;
+  return {
+    subscription: imports.type(client, 'Subscription'),
+    unsubscribe: imports.type(client, 'Unsubscribe'),
+  };
 }
 
 /**
@@ -88,26 +101,19 @@ export function emitClient(machine: NamedMachine, file: OutputFile, { hasLinks }
   const errors = getErrorNames(machine.name, members);
   const imports = new Imports(file, [className, ...(errors ? [errors.errors, errors.guard] : [])]);
   const { client } = machine.runtime;
-  const runtime: Runtime = {
-    subscription: () => imports.type(client, 'Subscription'),
-    unsubscribe: () => imports.type(client, 'Unsubscribe'),
-  };
   // Names of the runtime are imported first, so that clashing names of the user get the alias.
   const head = emitClassHead(machine, {
     className,
     base: machine.workflow ? 'WorkflowClient' : 'MachineClient',
     imports,
   });
-  if (members.some((member) => getKind(member) === 'sub')) {
-    runtime.subscription();
-    runtime.unsubscribe();
-  }
+  const eventNames = importEventNames(members, imports, client);
   const live = emitLive(className, members, () => imports.type(client, 'LiveQueries'));
   const types = new TypeText(machine, imports);
   const links = hasLinks ? new SourceLinks(machine, imports) : undefined;
   const methods = members.flatMap((member) => [
     '',
-    ...emitMember({ member, types, runtime, link: links?.toMember(member.name) }),
+    ...emitMember({ member, types, eventNames, link: links?.toMember(member.name) }),
   ]);
   const indexes = emitIndexes(machine, imports, types, links);
   const declared = errors ? emitErrors(errors, members.map(toThrower), { imports, types, client }) : [];
@@ -194,7 +200,7 @@ export function emitClassHead(
 interface Method {
   readonly member: MemberModel;
   readonly types: TypeText;
-  readonly runtime: Runtime;
+  readonly eventNames: EventNames | undefined;
   /** Link to the member in the user's class. */
   readonly link: string | undefined;
 }
@@ -212,7 +218,7 @@ function emitMember(method: Method): readonly string[] {
     case 'qry':
       return [...documentation, ...emitCall(method, kind === 'cmd' ? 'command' : 'query')];
     case 'sub':
-      return emitEvent(method, documentation);
+      return emitEvent(method, 'subscribe');
     case 'index':
     case 'rpc':
       throw new InvariantViolation(`${member.name} is an @${kind}, not a method of a machine's client`);
@@ -233,10 +239,11 @@ function emitCall({ member, types }: Method, verb: 'command' | 'query'): readonl
  * Emits one signature for streams, one for listeners, and the implementation. Editors show the comment of the
  * overload in use.
  */
-function emitEvent({ member, types, runtime }: Method, documentation: readonly string[]): readonly string[] {
+export function emitEvent({ eventNames, link, member, types }: Method, verb: string): readonly string[] {
+  const documentation = emitDocumentation(member.documentation, link);
   const listener = freeName('listener', member.parameters);
-  const subscription = `${runtime.subscription()}<${types.emitResult(member)}>`;
-  const promise = `Promise<${runtime.unsubscribe()}>`;
+  const subscription = `${eventNames!.subscription}<${types.emitResult(member)}>`;
+  const promise = `Promise<${eventNames!.unsubscribe}>`;
   const listenerType = `(value: ${types.emitResult(member)}) => void`;
   const emitHead = (...more: readonly string[]): string =>
     propertyName(member.name) + types.emitParameters(member, ...more);
@@ -246,7 +253,7 @@ function emitEvent({ member, types, runtime }: Method, documentation: readonly s
     ...documentation,
     `${emitHead(`${listener}: ${listenerType}`)}: ${promise};`,
     `${emitHead(`${listener}?: ${listenerType}`)}: ${subscription} | ${promise} {`,
-    ...emitBody(member, 'subscribe', [listener]),
+    ...emitBody(member, verb, [listener]),
   ];
 }
 

@@ -77,7 +77,8 @@ export function createServiceMethod(member: MemberModel, schemas: Schemas): Serv
 }
 
 /** Depends on whether the caller, the service or both send a stream. */
-export function getMethodKind({ isStream, parameters }: MemberModel): ServiceMethod['kind'] {
+export function getMethodKind({ form, isStream, parameters }: MemberModel): ServiceMethod['kind'] {
+  if (form === 'event') return 'sub';
   if (!parameters.some((parameter) => parameter.isStream)) return isStream ? 'stream' : 'unary';
   return isStream ? 'bidirectional-stream' : 'client-stream';
 }

@@ -1,6 +1,5 @@
-import { unreachable } from 'decoraft/internal/base';
 import type { MemberModel, NamedService } from '../model.js';
-import { emitBody, emitClassHead, emitErrors, getErrorNames } from './client.js';
+import { emitBody, emitClassHead, emitErrors, emitEvent, getErrorNames, importEventNames } from './client.js';
 import {
   type ClientOptions,
   emitClassDocumentation,
@@ -11,6 +10,15 @@ import { Imports, type OutputFile, relativePath } from './imports.js';
 import { getMethodKind } from './operations.js';
 import { header, indent, propertyName, wrapLines } from './source-text.js';
 import { TypeText } from './type-text.js';
+
+/** The methods of `ServiceClient`. That of events has a prefix, because many services have a method `subscribe`. */
+const VERBS = {
+  unary: 'unary',
+  stream: 'serverStream',
+  'client-stream': 'clientStream',
+  'bidirectional-stream': 'bidirectionalStream',
+  sub: '$subscribe',
+} as const;
 
 /**
  * Emits the client class of a service.
@@ -24,14 +32,15 @@ export function emitServiceClient(
   const errors = getErrorNames(service.name, service.members);
   const imports = new Imports(file, [className, ...(errors ? [errors.errors, errors.guard] : [])]);
   const head = emitClassHead(service, { className, base: 'ServiceClient', imports });
+  const { client } = service.runtime;
+  const eventNames = importEventNames(service.members, imports, client);
   const types = new TypeText(service, imports);
   const links = hasLinks ? new SourceLinks(service, imports) : undefined;
-  const methods = service.members.flatMap((member) => [
-    '',
-    ...emitDocumentation(member.documentation, links?.toMember(member.name)),
-    ...emitMethod(member, types),
-  ]);
-  const { client } = service.runtime;
+  const methods = service.members.flatMap((member) => {
+    const link = links?.toMember(member.name);
+    if (member.form === 'event') return ['', ...emitEvent({ eventNames, link, member, types }, VERBS.sub)];
+    return ['', ...emitDocumentation(member.documentation, link), ...emitMethod(member, types)];
+  });
   const declared = errors ? emitErrors(errors, service.members, { imports, types, client }) : [];
   return wrapLines([
     ...header(relativePath(file.path, service.sourcePath)),
@@ -52,22 +61,6 @@ function emitMethod(member: MemberModel, types: TypeText): readonly string[] {
   const source = member.parameters.filter(({ isStream }) => isStream).map(({ name }) => name);
   return [
     `${propertyName(member.name)}${parameters}: ${result} {`,
-    ...emitBody(member, getVerb(member), source),
+    ...emitBody(member, VERBS[getMethodKind(member)], source),
   ];
-}
-
-function getVerb(member: MemberModel): string {
-  const kind = getMethodKind(member);
-  switch (kind) {
-    case 'unary':
-      return 'unary';
-    case 'stream':
-      return 'serverStream';
-    case 'client-stream':
-      return 'clientStream';
-    case 'bidirectional-stream':
-      return 'bidirectionalStream';
-    default:
-      return unreachable(kind);
-  }
 }

@@ -22,6 +22,7 @@ import {
 import { createInterruptSignal, Interrupted } from '../output.js';
 import { UsageError } from '../command.js';
 import { defineClusterCommand, type Invocation, withCluster } from './cluster-command.js';
+import { callService, describeServiceChoice, readServiceChoices, type ServiceChoice } from './services.js';
 
 const COMMAND_BY_KIND = { qry: 'get', cmd: 'call', sub: 'machine watch' } as const;
 
@@ -43,7 +44,9 @@ export const getCommand = defineClusterCommand({
 });
 
 export const callCommand = defineClusterCommand({
-  description: 'Runs a command once and prints its result.',
+  description:
+    'Runs a command, or a method of a service, once and prints its result. A service runs on the first address that ' +
+    'responds. Its streams and events print each item, until their end or Ctrl+C.',
   define: (command) =>
     addCallArguments(command, 'command').option(
       '--internal',
@@ -52,8 +55,7 @@ export const callCommand = defineClusterCommand({
   run: (invocation) =>
     withCall('cmd', invocation, async (cluster, call) => {
       const sent = invocation.options['internal'] ? toInternalCall(call) : call;
-      const result = await cluster.command(sent, { timeoutMs: invocation.timeoutMs });
-      invocation.report(result, [result === undefined ? 'Done.' : formatValue(result)]);
+      printResult(invocation, await cluster.command(sent, { timeoutMs: invocation.timeoutMs }));
     }),
 });
 
@@ -93,6 +95,10 @@ function printValue({ report }: Invocation, value: unknown): void {
   report(value, [formatValue(value)]);
 }
 
+function printResult({ report }: Invocation, result: unknown): void {
+  report(result, [result === undefined ? 'Done.' : formatValue(result)]);
+}
+
 export function formatValue(value: unknown): string {
   return typeof value === 'string' || value === undefined ? String(value) : toJson(value, 2);
 }
@@ -104,7 +110,10 @@ export interface Choice {
   readonly operation: Operation;
 }
 
-/** Connects, and passes the checked call to `work`. Lists the choices instead if no operation is named. */
+/**
+ * Connects, and passes the checked call of a machine to `work`. Lists the choices instead if no operation is named.
+ * In place of a command, it also calls a service.
+ */
 function withCall(
   kind: OperationKind,
   invocation: Invocation,
@@ -113,10 +122,19 @@ function withCall(
   const [name, ...texts] = invocation.positionals;
   return withCluster(invocation, async (cluster) => {
     const choices = await readChoices(cluster, invocation);
+    const isOfMachine = choices.some((each) => each.name === name);
+    const mayBeService = !isOfMachine && invocation.group === undefined && !invocation.options['internal'];
+    const services = mayBeService ? await readServiceChoices(cluster, invocation) : [];
+    const method = services.find((each) => each.name === name);
+    if (method && kind !== 'cmd')
+      throw new UsageError(`${name} belongs to a service; run \`decoraft call ${name}\``);
+    if (method) return callService(method, invocation, (value) => printResult(invocation, value));
+    const callable = kind === 'cmd' ? services : [];
     const listed = choices.filter(({ machine }) => machine.name === (name ?? machine.name));
-    if (name === undefined || (listed.length > 0 && texts.length === 0))
-      return printChoices(invocation, kind, listed);
-    const choice = selectChoice(choices, kind, name);
+    const listedMethods = callable.filter(({ service }) => service.name === (name ?? service.name));
+    if (name === undefined || (listed.length + listedMethods.length > 0 && texts.length === 0))
+      return printChoices(invocation, kind, listed, listedMethods);
+    const choice = selectChoice(choices, kind, name, callable);
     const { machine, operation } = choice;
     // The types are those of the node's build, while the group may still run another release.
     const contract = createArgumentsContract(operation, machine.types);
@@ -148,15 +166,24 @@ export async function readChoices(
   );
 }
 
-function printChoices({ report }: Invocation, kind: OperationKind, choices: readonly Choice[]): void {
+function printChoices(
+  { report }: Invocation,
+  kind: OperationKind,
+  choices: readonly Choice[],
+  methods: readonly ServiceChoice[],
+): void {
   const fitting = choices.filter(({ operation }) => operation.kind === kind);
+  const lines = [...fitting.map(describeChoice), ...methods.map(describeServiceChoice)];
   report(
-    fitting.map(({ machine, name, operation }) => ({
-      name,
-      group: machine.group,
-      signature: describeOperation(operation),
-    })),
-    fitting.length === 0 ? [`There is nothing to ${COMMAND_BY_KIND[kind]}.`] : fitting.map(describeChoice),
+    [
+      ...fitting.map(({ machine, name, operation }) => ({
+        name,
+        group: machine.group,
+        signature: describeOperation(operation),
+      })),
+      ...methods.map(({ method, name }) => ({ name, signature: describeOperation(method) })),
+    ],
+    lines.length === 0 ? [`There is nothing to ${COMMAND_BY_KIND[kind]}.`] : lines,
   );
 }
 
@@ -164,14 +191,21 @@ function describeChoice({ machine: { group, name }, operation }: Choice): string
   return `${name}.${describeOperation(operation)}${group === DEFAULT_GROUP ? '' : `  (--group ${group})`}`;
 }
 
-export function selectChoice(choices: readonly Choice[], kind: OperationKind, name: string): Choice {
+export function selectChoice(
+  choices: readonly Choice[],
+  kind: OperationKind,
+  name: string,
+  methods: readonly ServiceChoice[] = [],
+): Choice {
   const named = choices.filter((choice) => choice.name === name);
   const [choice] = named;
   if (!choice) {
     const fitting = choices.filter(({ operation }) => operation.kind === kind);
-    const near = fitting.filter(({ machine }) => `${name}.`.startsWith(`${machine.name}.`));
-    const lines = (near.length > 0 ? near : fitting).map((other) => `\n  ${describeChoice(other)}`);
-    throw new UsageError(`there is no @${kind} ${name}; choose one of:${lines.join('')}`);
+    const all = [...fitting.map(describeChoice), ...methods.map(describeServiceChoice)];
+    const near = all.filter((line) => line.startsWith(`${name.replace(/\.[^.]*$/, '')}.`));
+    const lines = (near.length > 0 ? near : all).map((line) => `\n  ${line}`);
+    const kinds = methods.length > 0 ? `@${kind} or @rpc` : `@${kind}`;
+    throw new UsageError(`there is no ${kinds} ${name}; choose one of:${lines.join('')}`);
   }
   if (named.length > 1) {
     const groups = named.map(({ machine }) => machine.group).join(', ');

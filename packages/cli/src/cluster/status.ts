@@ -2,6 +2,7 @@
 import { openPlacement } from 'decoraft/features/placement';
 import {
   type Clock,
+  DecoraftError,
   describeWait,
   escapeControls,
   getErrorMessage,
@@ -32,6 +33,7 @@ import { defineClusterCommand } from './cluster-command.js';
 import { describePlacement } from './describe-placement.js';
 import { describeHold, MIN_SHOWN_WAIT_MS, withAdmin } from './members.js';
 import { describeMembership, type MembershipStatus, readMembership } from './membership-status.js';
+import { checkPlainServers } from './plain-servers.js';
 
 /** One cause can affect every group, and must not hide the other problems. */
 const SHOWN_PER_CODE = 5;
@@ -45,13 +47,24 @@ export const statusCommand = defineClusterCommand({
     '`failureTolerance` is the number of nodes that may still fail: the least of all groups. It counts a voter whose ' +
     'disk is sound, and that catches up with its leader within 2 s. `undecidedIndex` is the entry for whose ' +
     'decision the group waits.\n\n' +
+    'With the addresses of plain servers, checks those, and exits with 1 if one does not respond. With --json, `servers` ' +
+    'then has the `address`, `state` and `services` of each.\n\n' +
     'With --group, checks only that group, also one that you have started with RaftService yourself. ' +
     'A token without the role decoraft:admin sees neither the problems of nodes ' +
     'nor placed groups. So it never gets "Healthy", and gets exit code 1 if the cluster places groups.',
   define: (command) =>
     command.option('--all', 'List all placed groups and all problems, not only the first.'),
   run: withAdmin(async (admin, invocation) => {
+    const survey = await admin.survey().catch((thrown: unknown) => DecoraftError.from(thrown));
+    const errors = survey instanceof DecoraftError ? [survey] : survey.nodes.map(({ error }) => error);
+    // A plain server lacks the service of the group.
+    if (errors.some((error) => error?.code === 'Unimplemented')) {
+      const exitCode = await checkPlainServers(admin, invocation);
+      if (exitCode !== undefined) return exitCode;
+    }
+    if (survey instanceof DecoraftError) throw survey;
     const { data, exitCode, lines } = await readStatus(admin, {
+      survey,
       clock: systemClock,
       showsAll: invocation.options['all'] === true,
       readMembership: (survey) => readMembership(invocation, survey),
@@ -62,6 +75,8 @@ export const statusCommand = defineClusterCommand({
 });
 
 interface StatusOptions {
+  /** By default, a new one. */
+  readonly survey?: ClusterSurvey;
   readonly clock: Clock;
   readonly showsAll: boolean;
   readonly readMembership: (survey: ClusterSurvey) => Promise<MembershipStatus | undefined>;
@@ -73,7 +88,7 @@ export async function readStatus(
   options: StatusOptions,
 ): Promise<{ readonly data: Status; readonly lines: readonly string[]; readonly exitCode: ExitCode }> {
   const { clock, showsAll } = options;
-  const survey = await admin.survey();
+  const survey = options.survey ?? (await admin.survey());
   const [{ health, placement }, membership] = await Promise.all([
     check(admin, survey, clock),
     options.readMembership(survey),

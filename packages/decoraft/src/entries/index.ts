@@ -57,6 +57,7 @@ export {
   type CommandOptions,
   type DeepReadonly,
   event,
+  type EventOptions,
   type EventSource,
   field,
   index,

@@ -21,7 +21,14 @@ export type { GroupDescription, PlacementOptions } from '../features/placement/i
 export type { RestoreOptions, RestoreResult } from '../features/replay/index.js';
 export { ShardWeights } from '../features/sharding/server.js';
 export type { NodeSettings } from '../toolkit/host/index.js';
-export { type DecoraftNode, type NodeOptions, restoreBackup, startNode } from '../node/index.js';
+export {
+  type DecoraftNode,
+  type NodeOptions,
+  type PlainServer,
+  type PlainServerOptions,
+  restoreBackup,
+  startNode,
+} from '../node/index.js';
 export type { GroupLimitOptions, MessageRecord } from '../toolkit/protocol/index.js';
 export { type CallContext, createFunctionService, withContext } from '../toolkit/rpc/index.js';
 export {

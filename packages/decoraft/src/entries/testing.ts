@@ -43,6 +43,7 @@ export {
   testMachine,
   type TestMachineControls,
   type TestMachineOptions,
+  testServices,
   type TraceEvent,
   type Workload,
   type WorkloadContext,

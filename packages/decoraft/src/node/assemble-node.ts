@@ -11,8 +11,7 @@ import {
   type PlacementOverview,
 } from '../features/placement/index.js';
 import { API_PATH, DEFAULT_GROUP } from '../toolkit/protocol/index.js';
-import type { Service } from '../toolkit/rpc/index.js';
-import { RpcServer } from '../toolkit/rpc/server/index.js';
+import type { RpcServer } from '../toolkit/rpc/server/index.js';
 import type { Health } from '../toolkit/service/standard/index.js';
 import { addMonitor, type Monitor } from '../features/monitoring/index.js';
 import {
@@ -28,45 +27,8 @@ import {
   StartChecks,
 } from '../toolkit/server/index.js';
 import { FEATURE_STATES, listFeatures } from './features.js';
-import type { NodeDescription, ServiceRegistration } from './options.js';
-
-/**
- * Registers the services of a node. Throws like `RpcServer.register`.
- *
- * @param started Settles when `startNode` has returned the node, or failed. Until then, calls wait within
- *   their deadlines: handlers may use the node, and the port opens earlier because nodes need each other to
- *   start.
- */
-function registerServices(
-  server: RpcServer,
-  services: Readonly<Record<string, Service | ServiceRegistration>>,
-  started: Promise<void>,
-): void {
-  for (const [name, registration] of Object.entries(services)) {
-    const { service, ...options } = isRegistration(registration) ? registration : { service: registration };
-    const stated: unknown = Reflect.get(service.constructor ?? Object, 'service');
-    // Further names are allowed, because runs of earlier releases may call a former one.
-    if (typeof stated === 'string' && !Object.hasOwn(services, stated)) {
-      const problem = `${service.constructor.name} states \`service = '${stated}'\`, but is registered as ${name}`;
-      throw new DecoraftError('InvalidArgument', `${problem}; pass \`services\` of generated/server.js`);
-    }
-    server.register(name, service, { ...options, ready: started });
-  }
-}
-
-function listServices(
-  services: Readonly<Record<string, Service | ServiceRegistration>>,
-): [string, Service][] {
-  return Object.entries(services).map(([name, given]) => [
-    name,
-    isRegistration(given) ? given.service : given,
-  ]);
-}
-
-/** A service may also have a field named `service`, but only a service has `methods`. */
-function isRegistration(given: Service | ServiceRegistration): given is ServiceRegistration {
-  return 'service' in given && !('methods' in given);
-}
+import type { NodeDescription } from './options.js';
+import { createServer, listServices, registerServices } from './serve-services.js';
 
 /** A running node. Changes of role, leader and term are events on `raft`. */
 export interface DecoraftNode {
@@ -139,7 +101,7 @@ export async function assembleNode(
     const message = `node ${node.id} has a replica of the group ${stored}; pass the option groups or placement`;
     throw new DecoraftError('InvalidArgument', message);
   }
-  const server = createServer(node, ports);
+  const server = createServer(node, node.listen ?? getAddress(node.peers, node.id), ports);
   const advertise = node.advertise ?? findListedAddress(parsePeers(node.peers), node.id);
   const services = createInstances(node.services ?? {});
   const files = keepFiles(listServices(services), (group) => group.findPart(GroupBackup), ports.directory);
@@ -226,27 +188,6 @@ async function startOrJoin(raft: RaftService, { join, peers }: NodeDescription):
   if (!join) return raft.bootstrap(peers);
   const { seeds, ...options } = 'seeds' in join ? join : { seeds: join };
   return raft.join(seeds, options);
-}
-
-function createServer(node: NodeDescription, ports: NodePorts): RpcServer {
-  const { clock, listener, logger, soon, variables } = ports;
-  const { id, insecure, interceptors, limits, listen, origins, peers } = node;
-  const address = listen ?? getAddress(peers, id);
-  const { auth, authorize, defaultRoles, isRevoked, quotas, roles, secret, tls, visitors } = node;
-  const security = { auth, authorize, defaultRoles, isRevoked, quotas, roles, secret, tls, visitors };
-  return new RpcServer({
-    ...security,
-    address,
-    clock,
-    insecure,
-    interceptors,
-    limits,
-    listener,
-    logger,
-    origins,
-    soon,
-    variables,
-  });
 }
 
 function getAddress(peers: Peers, id: string): string {

@@ -58,7 +58,10 @@ export function readEnvironment(): Environment {
 }
 
 /** @throws DecoraftError `InvalidArgument` for a misspelled variable whose option is not set either. */
-export function checkVariableNames(options: NodeOptions | undefined, variables: Variables): void {
+export function checkVariableNames(
+  options: Omit<NodeOptions, 'machines'> | undefined,
+  variables: Variables,
+): void {
   assertSpelling(variables, {
     DECORAFT_ADVERTISE: options?.advertise,
     DECORAFT_BACKUP: options?.backup?.to,
@@ -105,6 +108,19 @@ export function resolvePlacement(options: Partial<Placement>, environment: Envir
     listen: listen ?? toBindable(listed ?? address),
     ...(address !== listed && { advertise: address }),
   };
+}
+
+/**
+ * Returns the addresses of a plain server: the one to listen on, and the one at which others reach it.
+ *
+ * @throws DecoraftError `InvalidArgument`
+ */
+export function resolveAddresses(
+  options: Pick<NodeOptions, 'advertise' | 'listen'>,
+  environment: Environment,
+): { readonly listen: string; readonly advertise: string } {
+  const { advertise, listen } = resolvePlacement({ ...options, id: 'server' }, environment);
+  return { listen, advertise: advertise! };
 }
 
 /**

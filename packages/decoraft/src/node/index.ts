@@ -7,6 +7,7 @@
  * - `start-node.ts` starts a node in this process. `assemble-node.ts` does the same with any clock, disk and network, as
  *   the simulator needs. `options.ts` defines their options. A check or default that protects a node does not belong
  *   here, but in `RpcServer` or `RaftService`.
+ * - `plain-server.ts` starts a server without a group. `serve-services.ts` has what it shares with a node.
  * - `environment.ts` reads the variables. `data-directory.ts` and `safeguards.ts` refuse a start after a setting was lost.
  * - `signals.ts` and `program-requests.ts` stop a process without cutting its work short.
  * - `find-refusals.ts` runs a node's checks of classes for `decoraft release`.
@@ -27,6 +28,7 @@ export {
   planForcedCluster,
   type Survivor,
 } from './maintenance.js';
-export type { NodeDescription, NodeOptions, ServiceRegistration } from './options.js';
+export type { NodeDescription, NodeOptions, PlainServerOptions, ServiceRegistration } from './options.js';
+export type { PlainServer } from './plain-server.js';
 export { interceptStartNode, type Program, restoreBackup, toProgram } from './program.js';
 export { startNode } from './start-node.js';

@@ -66,6 +66,33 @@ export interface NodeOptions extends Omit<
   readonly onFatal?: (error: unknown) => void;
 }
 
+/**
+ * Options of `startNode` for a plain server, which has no Raft group and no data directory. The options of groups, and
+ * the variables `DECORAFT_PEERS`, `DECORAFT_DATA`, `DECORAFT_BACKUP` and `DECORAFT_BACKUP_KEY`, are refused.
+ */
+export interface PlainServerOptions
+  extends SecurityOptions, Pick<NodeOptions, (typeof PLAIN_SERVER_OPTIONS)[number]> {
+  readonly machines: false;
+}
+
+/** The options that a plain server shares with a node, in addition to those of security. */
+export const PLAIN_SERVER_OPTIONS = [
+  'advertise',
+  'handleSignals',
+  'health',
+  'http',
+  'insecure',
+  'interceptors',
+  'limits',
+  'listen',
+  'logger',
+  'monitorToken',
+  'origins',
+  'reflection',
+  'services',
+  'shutdownTimeoutMs',
+] as const;
+
 /** Describes a node, independent of the environment it runs in. */
 export interface NodeDescription extends SecurityOptions {
   /** Id of this node in `peers`. */
@@ -83,6 +110,7 @@ export interface NodeDescription extends SecurityOptions {
   /**
    * Machines of the group `main` by name, or functions that create them; must be the same on all nodes. Usually
    * `machines` of `generated/server.js`, to which you can add others: `{ ...machines, jobs: new Queues() }`.
+   * With `false`, `startNode` starts a plain server, which only has services.
    */
   readonly machines: InstancesOrFactories<StateMachine>;
   /**

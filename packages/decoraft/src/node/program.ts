@@ -18,6 +18,7 @@ import {
   type RestoreOptions,
   type RestoreResult,
 } from '../features/replay/index.js';
+import { DecoraftError } from '../toolkit/base/index.js';
 import { programReceiver } from '../toolkit/project/index.js';
 import { TOOL_PARTS } from './features.js';
 
@@ -50,6 +51,14 @@ export function toProgram({ groups, machines, membership, placement }: NodeMachi
 /** Makes `startNode` pass its machines to `receive` and never settle. `undefined` lets nodes start again. */
 export function interceptStartNode(receive: ((program: Program) => void) | undefined): void {
   programReceiver.set(receive);
+}
+
+/** @throws DecoraftError `InvalidArgument` after {@link interceptStartNode}, because no port may open then. */
+export function assertNotIntercepted(): void {
+  if (programReceiver.get() === undefined) return;
+  const message =
+    'this program starts a plain server, which has no machines; pass the program of a node with --app';
+  throw new DecoraftError('InvalidArgument', message);
 }
 
 /** Returns whether {@link interceptStartNode} has taken the machines, so that the node must not start. */

@@ -17,7 +17,7 @@ import {
 import { isMarkOfFiles, type MarkedDirectory } from '../features/files/index.js';
 import { addConsole, resolveConsoleMode } from '../features/console/index.js';
 import { isProduction } from '../toolkit/project/index.js';
-import { stderrLogger } from '../toolkit/rpc/server/index.js';
+import { simulation, stderrLogger } from '../toolkit/rpc/server/index.js';
 import {
   assertKnownFormat,
   durableReplicaStore,
@@ -39,7 +39,8 @@ import {
   resolvePlacement,
   resolveZone,
 } from './environment.js';
-import type { NodeOptions } from './options.js';
+import type { NodeOptions, PlainServerOptions } from './options.js';
+import { type PlainServer, startPlainServer } from './plain-server.js';
 import { offerProgram } from './program.js';
 import { assertSafeguards, listDropped, listSafeguards } from './safeguards.js';
 import { closeOnSignal, type Shutdown } from './signals.js';
@@ -47,6 +48,14 @@ import { closeOnSignal, type Shutdown } from './signals.js';
 /** Names the program's requests among the workers. */
 const REQUESTS = 'HTTP requests';
 
+/**
+ * Starts a plain server, which has services but no Raft group and no data directory. It has the security, probes and
+ * metrics of a node, and reads `DECORAFT_LISTEN`, `DECORAFT_ADVERTISE`, `DECORAFT_SECRET` and `DECORAFT_INSECURE`.
+ *
+ * @throws DecoraftError `InvalidArgument`, also for an option or a variable of a group; `Unavailable` if the port is
+ *   in use.
+ */
+export function startNode(options: PlainServerOptions): Promise<PlainServer>;
 /**
  * Starts a node in this process, with the system clock, files and WebSockets. {@link assembleNode} accepts
  * other ones. Omitted options come from `DECORAFT_ID`, `DECORAFT_PEERS`, `DECORAFT_DATA`, `DECORAFT_LISTEN`,
@@ -59,7 +68,20 @@ const REQUESTS = 'HTTP requests';
  *   `SchemaMismatch` if the stored data does not fit the machines, `Unimplemented` if it has a format or
  *   layout that this build cannot read.
  */
-export async function startNode(options: NodeOptions): Promise<DecoraftNode> {
+export function startNode(options: NodeOptions): Promise<DecoraftNode>;
+export async function startNode(
+  options: NodeOptions | PlainServerOptions,
+): Promise<DecoraftNode | PlainServer> {
+  const simulated = simulation.findHost();
+  // The options may be missing if the caller has bypassed the types.
+  if (options?.machines === false) {
+    const starting = runOutsideHolders(() => startPlainServer(options, simulated));
+    return options.handleSignals === false || simulated ? starting : withSignals(starting, options);
+  }
+  if (simulated) {
+    const message = 'simulate starts the nodes itself; pass machines: false to start a plain server';
+    throw new DecoraftError('InvalidArgument', `startNode: ${message}`);
+  }
   // The command line runs a program up to here, to replay a backup through its machines.
   if (offerProgram(options)) return new Promise(() => undefined);
   checkVariableNames(options, process.env);
@@ -70,9 +92,12 @@ export async function startNode(options: NodeOptions): Promise<DecoraftNode> {
 }
 
 /** Also covers the start, because the first process of a container ignores signals without a listener. */
-async function withSignals(starting: Promise<DecoraftNode>, options: NodeOptions): Promise<DecoraftNode> {
+async function withSignals<Started extends Pick<DecoraftNode, 'close' | 'health'>>(
+  starting: Promise<Started>,
+  options: Pick<NodeOptions, 'logger' | 'shutdownTimeoutMs'>,
+): Promise<Started> {
   const { logger = stderrLogger(), shutdownTimeoutMs = SHUTDOWN_TIMEOUT_MS } = options;
-  let node: DecoraftNode | undefined;
+  let node: Started | undefined;
   const close = (): Promise<void> => starting.then((started) => started.close()).finally(release);
   const release = closeOnSignal(async (shutdown) => {
     node?.health?.drain();

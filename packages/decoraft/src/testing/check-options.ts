@@ -92,6 +92,10 @@ export function checkOptions(options: SimulationOptions): void {
   } catch (thrown) {
     throw createOptionError(`principals: ${getErrorMessage(thrown)}`);
   }
+  if (Object.keys({ ...options.machines, ...options.services }).length === 0 && !options.membership)
+    throw createOptionError(
+      'machines must be an object with at least one machine, unless you set services or membership',
+    );
   for (const { machines } of [options, ...deployments]) checkMachines(machines);
   const hasEntities = (): boolean => Object.values(options.machines).some((create) => isEntities(create()));
   if (options.splits && !hasEntities())
@@ -100,8 +104,6 @@ export function checkOptions(options: SimulationOptions): void {
 
 /** Creates and registers each machine once, as a node would. */
 function checkMachines(machines: Machines): void {
-  if (Object.keys(machines).length === 0)
-    throw createOptionError('machines must be an object with at least one machine');
   const replica = new Replica(
     { encode: encodeValue, decode: decodeValue },
     { project: testProject, features: FEATURE_STATES },

@@ -23,7 +23,7 @@ export interface ClusterOptions extends Pick<
 }
 
 /** Delay before the supervisor (systemd, Kubernetes) restarts a process that ended. */
-const RESTART_MS = [300, 1_500] as const;
+export const RESTART_MS = [300, 1_500] as const;
 
 /** Errors with which a node may stop after an injected disk fault. */
 const DISK_ERRORS: ReadonlySet<string> = new Set(['DiskFailed', 'Corrupted']);

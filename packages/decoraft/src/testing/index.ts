@@ -8,13 +8,14 @@
  * - `options.ts`, `simulate.ts`, `simulation.ts`: the options, result and phases of a run.
  * - `scheduler.ts`, `simulated-process.ts`, `trace.ts`: virtual time, clocks and randomness.
  * - `network.ts`, `simulated-connection.ts`, `node-disk.ts`: simulated I/O.
- * - `cluster.ts`, `simulated-node.ts`, `simulated-client.ts`: the nodes and clients.
+ * - `cluster.ts`, `simulated-node.ts`, `simulated-client.ts`: the nodes and clients. `spawned-process.ts`: the
+ *   further processes of a workload, among them its plain servers.
  * - `faults/`, `operator.ts`, `maintenance.ts`, `stress.ts`: faults, operations and extreme calls.
  *   `progress.ts` checks liveness. `placed-group.ts` keeps a placed group moving, and checks its moves.
  * - `built-in-checks.ts`, `checkers/`: the guarantees.
  * - `extension.ts`: the seam for `test/rigs/swarm` in the repository.
  *
- * `test-machine.ts` stands alone: it runs one machine without a cluster, for unit tests.
+ * `test-machine.ts` and `test-services.ts` stand alone: they run a machine or services without a cluster, for unit tests.
  *
  * Not simulated: Byzantine nodes, which Raft does not tolerate, and races between threads.
  */
@@ -107,6 +108,7 @@ export {
   type TestMachineControls,
   type TestMachineOptions,
 } from './test-machine.js';
+export { testServices } from './test-services.js';
 export { describeEvent, type TraceEvent } from './trace.js';
 export { World } from './world.js';
 export { loadRelease } from './load-release.js';

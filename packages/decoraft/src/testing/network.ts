@@ -165,6 +165,8 @@ export class SimulatedNetwork {
   readonly #lostDials = new Set<Dial>();
   /** Dials whose last SYN was lost, with their target machines. They try again after {@link REDIAL_MS}. */
   readonly #retryingDials = new Map<Dial, string>();
+  /** The machines of the processes that have become servers. */
+  readonly #moved = new WeakMap<SimulatedProcess, string>();
   #dialled = 0;
 
   constructor(options: NetworkOptions) {
@@ -188,6 +190,14 @@ export class SimulatedNetwork {
   switchOn(machine: string, address?: string): void {
     this.#up.add(machine);
     if (address !== undefined) this.#machines.set(address, machine);
+  }
+
+  /** Puts a process on a machine of its own, with all its present and future connections. */
+  moveProcess(process: SimulatedProcess, machine: string): void {
+    this.switchOn(machine);
+    this.#moved.set(process, machine);
+    for (const { ends } of this.#connections)
+      for (const end of ends) if (end.process === process) end.machine = machine;
   }
 
   /**
@@ -230,7 +240,19 @@ export class SimulatedNetwork {
   }
 
   dialer(machine: string, process: SimulatedProcess): Dialer {
-    return { dial: (address, events, options) => this.#dial({ machine, process, address, events, options }) };
+    const getMachine = (): string => this.#moved.get(process) ?? machine;
+    return {
+      dial: (address, events, options) =>
+        this.#dial({
+          get machine() {
+            return getMachine();
+          },
+          process,
+          address,
+          events,
+          options,
+        }),
+    };
   }
 
   listener(process: SimulatedProcess): Listener {

@@ -7,6 +7,7 @@ import { ClientMonitor, isCertainlyNotDone, isExpected } from './client-monitor.
 import type { Workload } from './options.js';
 import { integerBetween, MachineClock, millisecondsBetween, type Randomness } from './scheduler.js';
 import type { SimulatedProcess } from './simulated-process.js';
+import { SpawnedProcess } from './spawned-process.js';
 import type { World } from './world.js';
 
 export interface ClientOptions {
@@ -119,24 +120,20 @@ export class SimulatedClient {
   }
 
   #spawn(main: (client: Cluster) => unknown, options: ConnectOptions = {}): { kill(): void } {
-    const { randomness, world } = this.#options;
+    const { principal, randomness, world } = this.#options;
     const name = `${this.name}.${++this.#spawned}`;
     const random = randomness.fork(`workload of ${name}`);
-    const clock = new MachineClock(world.scheduler, integerBetween(random, -CLOCK_SKEW_MS, CLOCK_SKEW_MS));
-    const onUncaught = (error: unknown): void => world.fail(error);
-    const child = world.process({ name, clock, random, onUncaught });
-    child.schedule(0, 'start', () => {
-      this.#connect(child, options)
-        .then((client) => client && main(client))
-        .catch(rethrowUnexpected)
-        .catch(onUncaught);
+    const spawned = new SpawnedProcess({
+      world,
+      name,
+      parent: this.name,
+      random,
+      skewMs: integerBetween(random, -CLOCK_SKEW_MS, CLOCK_SKEW_MS),
+      authenticates: principal !== undefined,
+      main: (process) => this.#connect(process, options).then((client) => client && main(client)),
     });
-    return {
-      kill: () => {
-        child.kill();
-        world.network.ended(child, this.name, 'killed');
-      },
-    };
+    spawned.start();
+    return { kill: () => spawned.decommission() };
   }
 
   async #connect(process: SimulatedProcess, options: ConnectOptions): Promise<Cluster | undefined> {

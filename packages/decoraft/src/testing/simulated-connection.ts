@@ -187,7 +187,8 @@ export interface ConnectionOptions {
 
 /** One end of a simulated connection. Buffers incoming messages while its owner is paused. */
 export class SimulatedConnection implements AcceptedConnection {
-  readonly machine: string;
+  /** Changes if its process becomes a server. */
+  machine: string;
   readonly process: SimulatedProcess;
   readonly remoteAddress: string;
   /** Bytes sent, but not yet received by the other machine. */

@@ -15,7 +15,7 @@ import type { HttpApi } from '../features/http/index.js';
 import { assembleNode, type DecoraftNode, type NodeDescription } from '../node/index.js';
 import { DEFAULT_GROUP } from '../toolkit/protocol/index.js';
 import { defaultLimits, type RpcLimits, type Service } from '../toolkit/rpc/index.js';
-import type { SecurityOptions } from '../toolkit/rpc/server/index.js';
+import type { Authenticate, SecurityOptions } from '../toolkit/rpc/server/index.js';
 import { isEmptyLog, type JoinOptions, type RaftService } from '../toolkit/server/index.js';
 import type { StateMachine } from '../toolkit/state-machine/index.js';
 import { durableReplicaStore, durableStorage } from '../toolkit/storage/index.js';
@@ -426,11 +426,15 @@ export class SimulatedNode {
   }
 }
 
+/** The option `auth` of all servers in tests, where a token is its principal as JSON. */
+export const JSON_TOKENS: Authenticate = ({ token }) =>
+  token === undefined ? undefined : (JSON.parse(token) as Principal);
+
 /** Reads tokens as JSON, admits visitors, and keeps the user's `authorize` away from the machines of the simulator. */
 function toSecurityOptions({ authorize, ...access }: AccessOptions): SecurityOptions {
   return {
     ...access,
-    auth: ({ token }) => (token === undefined ? undefined : (JSON.parse(token) as Principal)),
+    auth: JSON_TOKENS,
     visitors: {},
     authorize:
       authorize && ((principal, call) => call.target.startsWith('simulation-') || authorize(principal, call)),

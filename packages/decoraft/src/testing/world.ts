@@ -1,4 +1,5 @@
-import type { Logger, Random } from '../toolkit/base/index.js';
+import { DecoraftError, type Logger, type Random } from '../toolkit/base/index.js';
+import { type SimulatedHost, simulation } from '../toolkit/rpc/server/index.js';
 import { SimulatedNetwork } from './network.js';
 import { type EventOwner, type MachineClock, type Randomness, Scheduler } from './scheduler.js';
 import { replaceGlobals, SimulatedProcess } from './simulated-process.js';
@@ -9,15 +10,36 @@ export interface NewProcess {
   /** Source of `Math.random` for its code. */
   readonly random: Random;
   readonly onUncaught: (error: unknown) => void;
+  /** Set if the user's code in this process may start a server. */
+  readonly host?: SimulatedHost;
+}
+
+/** A computer that faults can hit: that of a node, or of a plain server. */
+export interface FaultTarget {
+  readonly id: string;
+  readonly clock: MachineClock;
+  /** `undefined` while it is down. */
+  readonly process: SimulatedProcess | undefined;
+}
+
+export interface SimulatedServer extends FaultTarget {
+  start(): void;
+  kill(death: 'killed' | 'power-cut'): void;
 }
 
 /** Time, network and processes of a simulation. Independent of Raft. */
 export class World {
   readonly scheduler = new Scheduler();
   readonly network: SimulatedNetwork;
+  /** The spawned processes that have listened, also while they are down. */
+  readonly servers = new Set<SimulatedServer>();
   readonly #processes = new WeakMap<
     EventOwner,
-    { readonly clock: SimulatedProcess['clock']; readonly random: Random }
+    {
+      readonly clock: SimulatedProcess['clock'];
+      readonly random: Random;
+      readonly host: SimulatedHost | undefined;
+    }
   >();
   readonly #self: EventOwner;
   #failure: { readonly error: unknown } | undefined;
@@ -44,7 +66,7 @@ export class World {
   process(options: NewProcess): SimulatedProcess {
     const { scheduler } = this;
     const process = new SimulatedProcess({ ...options, scheduler });
-    this.#processes.set(process, { clock: process.clock, random: options.random });
+    this.#processes.set(process, { clock: process.clock, random: options.random, host: options.host });
     return process;
   }
 
@@ -75,14 +97,23 @@ export class World {
     };
   }
 
-  /** Replaces global time and randomness with this world's. Returns a function that restores them. */
+  /** Replaces global time, randomness and ports with this world's. Returns a function that restores them. */
   enter(): () => void {
-    return replaceGlobals({
-      current: () => {
-        const owner = this.scheduler.current;
-        return owner && this.#processes.get(owner);
-      },
-      soon: (callback) => this.scheduler.soon(callback),
-    });
+    const current = () => {
+      const owner = this.scheduler.current;
+      return owner && this.#processes.get(owner);
+    };
+    const restoreGlobals = replaceGlobals({ current, soon: (callback) => this.scheduler.soon(callback) });
+    const { findHost } = simulation;
+    simulation.findHost = () => {
+      const process = current();
+      if (!process || process.host) return process?.host;
+      const message = 'a simulated server needs a process of its own; start it with `spawn` of the workload';
+      throw new DecoraftError('InvalidArgument', message);
+    };
+    return () => {
+      simulation.findHost = findHost;
+      restoreGlobals();
+    };
   }
 }

@@ -62,7 +62,7 @@ import type { LedGroup } from './call-window.js';
 import { type Caller, Callers, type CallersOptions } from './callers.js';
 import { HttpError, toProblemResponse } from './problems.js';
 import { awaitResult } from './runs.js';
-import { followQuery, openStream, type StreamOptions, toMessages } from './streams.js';
+import { followQuery, followServiceEvents, openStream, type StreamOptions, toMessages } from './streams.js';
 import { followEvents } from './subscriptions.js';
 
 /**
@@ -311,6 +311,12 @@ export class HttpApi implements HttpHandlers {
         keepsValue: true,
         open: (signal) => followQuery(cluster.live(toMachineCall(call)), clock, signal),
       };
+    if (!target.group && operation.kind === 'sub') {
+      const service = { name: target.name, id: target.id! };
+      const event = { service, method: operation.id, name: operation.name, args };
+      const services = cluster.services.at({ getAddress: () => caller.address });
+      return { ...common, open: (signal) => followServiceEvents(services.subscribe(event, { signal })) };
+    }
     if (!target.group) {
       const open = (signal: AbortSignal) =>
         toMessages(getService(call).stream(operation.name, args, { signal }));

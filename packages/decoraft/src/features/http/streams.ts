@@ -7,7 +7,7 @@ import {
   type Timer,
   withoutRetryAdvice,
 } from '../../toolkit/base/index.js';
-import type { LiveHandle, LiveQuery, LiveSnapshot } from '../../toolkit/client/index.js';
+import type { LiveHandle, LiveQuery, LiveSnapshot, Subscription } from '../../toolkit/client/index.js';
 import { toRevealedJson } from '../../toolkit/protocol/index.js';
 import type { ApiResponse, Pass } from '../../toolkit/rpc/server/index.js';
 import type { Caller } from './callers.js';
@@ -195,6 +195,13 @@ export async function* followQuery(
     staleTimer?.cancel();
     unsubscribe();
   }
+}
+
+/** Yields no message first, so that the response confirms the subscription. */
+export async function* followServiceEvents(events: Subscription<unknown>): AsyncGenerator<Message[], void> {
+  await events.ready;
+  yield [];
+  yield* toMessages(events);
 }
 
 export async function* toMessages(values: AsyncIterable<unknown>): AsyncGenerator<Message[], void> {

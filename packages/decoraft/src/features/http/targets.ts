@@ -16,7 +16,7 @@ import { HttpApi, type ServedTarget } from './http-api.js';
 
 interface HttpOptions extends Pick<NodePorts, 'clock' | 'logger' | 'random'> {
   readonly server: RpcServer;
-  /** The main group first. */
+  /** The main group first; empty on a plain server. */
   readonly groups: ReadonlyMap<string, RaftService>;
   /** Returns the groups of this node, and those that it relays. */
   readonly listServed: () => readonly ServedGroup[];

@@ -48,7 +48,7 @@ export function maskGroup({ mask }: MetricsWriter, group: string): string {
 }
 
 /** The problems of the whole cluster, as this node sees them. A series exists only while its problem does. */
-export function writeProblems(out: MetricsWriter, { failureTolerance, problems }: ClusterHealth): void {
+export function writeProblems(out: MetricsWriter, { problems }: ClusterHealth): void {
   const series = new Map<string, { readonly labels: Record<string, string>; count: number }>();
   for (const { code, group, level, node } of problems) {
     const labels = {
@@ -64,13 +64,18 @@ export function writeProblems(out: MetricsWriter, { failureTolerance, problems }
     out
       .with(labels)
       .gauge('decoraft_problems', 'Problems as in `decoraft status`; no series while healthy.', count);
-  /** The least of all groups, counting only voters that are up to date. */
-  out.gauge('decoraft_failure_tolerance', 'Further nodes that may fail.', failureTolerance);
 }
 
 function maskService(out: MetricsWriter, service: string): string {
   const prefix = [groupServiceName(''), heartbeatServiceName('')].find((each) => service.startsWith(each));
   return prefix ? prefix + maskGroup(out, service.slice(prefix.length)) : service;
+}
+
+/** @param method As in `greeter/greet`. */
+function withMethod(out: MetricsWriter, method: string): MetricsWriter {
+  const service = method.slice(0, method.lastIndexOf('/'));
+  const masked = maskService(out, service) + method.slice(service.length);
+  return out.with({ rpc_system_name: 'decoraft', rpc_method: masked });
 }
 
 export function writeServerMetrics(out: MetricsWriter, server: RpcServer): void {
@@ -80,7 +85,7 @@ export function writeServerMetrics(out: MetricsWriter, server: RpcServer): void 
     out.gauge('decoraft_cache_max_bytes', 'Size above which the cache evicts.', cache.maxBytes);
     out.counter('decoraft_cache_evictions_total', 'Entities and pages of rows evicted.', cache.evictionCount);
   }
-  const { certificates, connections, displacedConnections, durations, errors } = server.statistics();
+  const { certificates, connections, displacedConnections, durations, errors, streams } = server.statistics();
   out.gauge('decoraft_connections', 'Open connections from clients and nodes.', connections);
   out.counter(
     'decoraft_connections_displaced_total',
@@ -96,14 +101,24 @@ export function writeServerMetrics(out: MetricsWriter, server: RpcServer): void 
   );
   out.gauge('decoraft_work_waiting', 'Requests and streams that wait for their turn.', waitingCount);
   if (server.options.visitors) writeVisitorMetrics(out, server);
-  for (const [method, duration] of durations) {
-    const service = method.slice(0, method.lastIndexOf('/'));
-    out
-      .with({
-        rpc_system_name: 'decoraft',
-        rpc_method: maskService(out, service) + method.slice(service.length),
-      })
-      .histogram('rpc_server_call_duration_seconds', 'Duration of unary calls.', duration);
+  for (const [method, duration] of durations)
+    withMethod(out, method).histogram(
+      'rpc_server_call_duration_seconds',
+      'Duration of unary calls.',
+      duration,
+    );
+  for (const [method, { open, receivedItems, sentItems, started }] of streams) {
+    const own = withMethod(out, method);
+    own.gauge('decoraft_streams_open', 'Open streams, and subscriptions to services.', open);
+    own.counter(
+      'decoraft_streams_total',
+      'Streams and subscriptions to services that have started.',
+      started,
+    );
+    for (const [direction, count] of Object.entries({ sent: sentItems, received: receivedItems })) {
+      /** For a subscription, an item is a batch of the events that were notified together. */
+      own.with({ direction }).counter('decoraft_stream_items_total', 'Items `sent` or `received`.', count);
+    }
   }
   for (const { remainingMs, source } of certificates) {
     out

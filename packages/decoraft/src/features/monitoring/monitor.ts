@@ -1,5 +1,12 @@
 import { createHash, timingSafeEqual } from 'node:crypto';
-import { DEFAULT_GROUP, describeProblem, describeUndecided } from '../../toolkit/protocol/index.js';
+import {
+  DEFAULT_GROUP,
+  describeProblem,
+  describeUndecided,
+  isUnready,
+  type Problem,
+  toProblem,
+} from '../../toolkit/protocol/index.js';
 import type { HttpRequest, HttpResponse, RpcServer } from '../../toolkit/rpc/server/index.js';
 import type { Health } from '../../toolkit/service/standard/index.js';
 import { getStatistics } from '../../toolkit/storage/index.js';
@@ -69,9 +76,11 @@ export function addMonitor(given: MonitorOptions): Monitor {
   first?.groupStatus.addPart({ findProblems: () => findNodeProblems(server, options.health) });
   const check = shareWhilePending(() => checkFromNode(options));
   const readiness = new Readiness(options.groups, check);
+  const findUnready = async (): Promise<readonly Problem[]> =>
+    [...options.groups()].length > 0 ? readiness.check() : findServerProblems(options).filter(isUnready);
   const monitor: Monitor = {
     checkLiveness: () => checkLiveness(options),
-    checkReadiness: shareWhilePending(async () => (await readiness.check()).map(describeProblem)),
+    checkReadiness: shareWhilePending(async () => (await findUnready()).map(describeProblem)),
     checkCluster: check,
     collectMetrics: shareWhilePending(() => collectMetrics(options, check, (name) => name)),
   };
@@ -145,10 +154,17 @@ function checkLiveness({ groups }: MonitorOptions): readonly string[] {
   });
 }
 
-async function checkFromNode({ groups, listPlaced }: MonitorOptions): Promise<ClusterHealth> {
+/** Returns the problems of a server without groups, which only its address can name. */
+function findServerProblems({ health, server }: MonitorOptions): readonly Problem[] {
+  const place = { group: DEFAULT_GROUP, node: server.address };
+  return findNodeProblems(server, health).map((finding) => toProblem(finding, place));
+}
+
+async function checkFromNode(options: MonitorOptions): Promise<ClusterHealth> {
+  const { groups, listPlaced } = options;
   const replicas = new Map(Array.from(groups(), ({ group, groupStatus }) => [group, groupStatus]));
   const unplaced = [...replicas.values()].filter(({ isPlaced }) => !isPlaced);
-  if (!unplaced[0]) return { problems: [], failureTolerance: 0 };
+  if (!unplaced[0]) return { problems: findServerProblems(options), failureTolerance: 0 };
   const checked = unplaced.map(({ address, group, members, node, nodeId }): CheckedGroup => {
     // A node that has not started has no members yet.
     const self = { id: nodeId, address, role: 'voter' } as const;
@@ -176,6 +192,9 @@ async function collectMetrics(
   );
   const [health] = await Promise.all([check(), ...writing]);
   writeProblems(out, health);
+  const failureTolerance = groups.length > 0 ? health.failureTolerance : undefined;
+  /** The least of all groups, counting only voters that are up to date. A plain server has none. */
+  out.gauge('decoraft_failure_tolerance', 'Further nodes that may fail.', failureTolerance);
   out.gauge('decoraft_groups', 'Groups on this node.', groups.length);
   out.gauge('decoraft_groups_led', 'Groups led by this node.', groups.filter((raft) => raft.isLeader).length);
   const delay = groups[0] && groups[0].groupStatus.meters.eventLoopDelay;

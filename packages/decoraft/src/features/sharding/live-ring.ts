@@ -6,7 +6,7 @@ import {
   runDisposer,
   type StopListening,
 } from '../../toolkit/base/index.js';
-import { type Cluster, Ending } from '../../toolkit/client/index.js';
+import { type Cluster, ClusterNode, Ending } from '../../toolkit/client/index.js';
 import { Observer } from '../membership/index.js';
 import { checkRange, getMovedRanges, getSlot, HashRing, type MovedRange, type SlotRange } from './ring.js';
 import { WeightsWatcher, withWeights } from './weights/weights.js';
@@ -163,9 +163,13 @@ const OPTIONS = is.options<ShardRingOptions>(
  * {@link isCurrent}.
  */
 export class ShardRing extends LiveRing {
+  readonly #cluster: Cluster;
+  readonly #group: string;
   readonly #observer: Observer;
   readonly #weights: WeightsWatcher | undefined;
   readonly #ending: Ending;
+  /** Also called if the ring stays the same, because a member may have returned at another address. */
+  readonly #addressListeners = new Listeners<[]>();
 
   private constructor(
     cluster: Cluster,
@@ -174,11 +178,15 @@ export class ShardRing extends LiveRing {
     options: ShardRingOptions,
   ) {
     super(createState(observer, weights, options));
+    this.#cluster = cluster;
+    this.#group = options.group;
     this.#observer = observer;
     this.#weights = weights;
     const refresh = (): void => {
       // After an outage, members and weights are loaded one after the other. A mix of old and new would move keys.
-      if (this.isCurrent) this.become(createState(observer, weights, options));
+      if (!this.isCurrent) return;
+      this.become(createState(observer, weights, options));
+      this.#addressListeners.emit();
     };
     weights?.listen(refresh);
     observer.onChange(refresh);
@@ -229,6 +237,31 @@ export class ShardRing extends LiveRing {
    */
   get ended(): Promise<DecoraftError | undefined> {
     return this.#ending.handOver();
+  }
+
+  /**
+   * Returns the server that owns a key, for the generated `createAppClient`. Each call goes to the `address` of the
+   * member that owns the key at that moment, and rejects with `Unavailable` if there is none. When that address
+   * changes, a subscription has a gap: a loop throws `Unavailable`, and a callback subscribes at the new owner.
+   *
+   * @throws DecoraftError `InvalidArgument` if the key is not a string.
+   */
+  node(key: string): ClusterNode {
+    getSlot(key);
+    return new ClusterNode(this.#cluster, {
+      getAddress: () => this.#getAddress(key),
+      watch: (listener) => this.#addressListeners.add(listener),
+    });
+  }
+
+  #getAddress(key: string): string {
+    const { owner } = this.ownerOf(key);
+    const member = owner === undefined ? undefined : this.#observer.member(owner);
+    if (member) return member.address;
+    throw new DecoraftError(
+      'Unavailable',
+      `the ring of group ${this.#group} has no member; start a server that joins this group, and retry`,
+    );
   }
 
   /** Stops updates. The ring keeps its last state. */

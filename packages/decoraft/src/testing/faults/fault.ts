@@ -5,7 +5,7 @@ import type { Operator } from '../operator.js';
 import type { PlacedGroupMonitor } from '../placed-group.js';
 import { choose } from '../scheduler.js';
 import type { SimulatedNode } from '../simulated-node.js';
-import type { World } from '../world.js';
+import type { FaultTarget, SimulatedServer, World } from '../world.js';
 
 export interface FaultContext {
   readonly world: World;
@@ -42,9 +42,28 @@ export function pickNode({ cluster, placed, random }: FaultContext): SimulatedNo
   return isLeader && leader ? leader : any;
 }
 
-/** Returns the names of all machines: nodes first, then clients. */
-export function listMachines({ clients, cluster }: FaultContext): readonly string[] {
-  return [...cluster.nodes.map(({ id }) => id), ...clients];
+/** The share of faults that hit a plain server, if one is running. */
+const SERVER_SHARE = 0.5;
+
+/** Returns a running plain server for some faults. Draws no number without one, so it changes no other run. */
+export function pickServer({ random, world }: FaultContext): SimulatedServer | undefined {
+  const up = [...world.servers].filter(({ process }) => process);
+  return up.length > 0 && random() < SERVER_SHARE ? choose(random, up) : undefined;
+}
+
+/** Returns a running node or plain server, for a fault that needs neither a disk nor a group. */
+export function pickTarget(context: FaultContext): FaultTarget | undefined {
+  return pickServer(context) ?? pickNode(context);
+}
+
+/** Returns the names of the machines that are not nodes: clients first, then plain servers. */
+export function listOthers({ clients, world }: FaultContext): readonly string[] {
+  return [...clients, ...Array.from(world.servers, ({ id }) => id)];
+}
+
+/** Returns the names of all machines, the nodes first. */
+export function listMachines(context: FaultContext): readonly string[] {
+  return [...context.cluster.nodes.map(({ id }) => id), ...listOthers(context)];
 }
 
 /** Returns the elements in random order. */

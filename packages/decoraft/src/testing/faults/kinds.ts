@@ -2,7 +2,16 @@ import type { SimulatedCluster } from '../cluster.js';
 import type { LinkRule, Storm, Undo } from '../network.js';
 import { choose, integerBetween, millisecondsBetween } from '../scheduler.js';
 import type { Death } from '../simulated-node.js';
-import { type Fault, listMachines, noUndo, pickNode, shuffled } from './fault.js';
+import {
+  type Fault,
+  listMachines,
+  listOthers,
+  noUndo,
+  pickNode,
+  pickServer,
+  pickTarget,
+  shuffled,
+} from './fault.js';
 
 const SLOWNESS = [10, 400] as const;
 
@@ -18,8 +27,8 @@ export const hungDisk: Fault = (context) => pickNode(context)?.disk.hang();
 
 /** A host vanishes for nodes and clients alike, and closes no connection. */
 export const silentHost: Fault = (context) => {
-  const node = pickNode(context);
-  return node && context.world.network.links.cut((from, to) => from === node.id || to === node.id);
+  const target = pickTarget(context);
+  return target && context.world.network.links.cut((from, to) => from === target.id || to === target.id);
 };
 
 /** Fills the disk. The node stops or waits until there is space again. */
@@ -75,7 +84,7 @@ const EXTRA_LATENCY_MS = [20, 400] as const;
 const FLAP_MS = [50, 800] as const;
 const STORM_DELAY_MS = 1_500;
 
-/** Splits the nodes and clients into two groups that cannot reach each other. */
+/** Splits the nodes, clients and plain servers into two groups that cannot reach each other. */
 export const split: Fault = (context) => {
   const nodes = shuffled(
     context.random,
@@ -83,28 +92,28 @@ export const split: Fault = (context) => {
   );
   if (nodes.length < 2) return undefined;
   const minority = new Set(nodes.slice(0, integerBetween(context.random, 1, nodes.length)));
-  for (const client of context.clients) if (context.random() < 0.5) minority.add(client);
+  for (const other of listOthers(context)) if (context.random() < 0.5) minority.add(other);
   return context.world.network.links.cut((from, to) => minority.has(from) !== minority.has(to));
 };
 
 /** Cuts one node off from all others. Clients may still reach it. */
 export const isolation: Fault = (context) => {
-  const node = pickNode(context);
-  if (!node) return undefined;
+  const target = pickTarget(context);
+  if (!target) return undefined;
   const reachesClients = context.random() < 0.5;
   const clients = new Set(context.clients);
   return context.world.network.links.cut((from, to) => {
-    if (from !== node.id && to !== node.id) return false;
+    if (from !== target.id && to !== target.id) return false;
     return !(reachesClients && (clients.has(from) || clients.has(to)));
   });
 };
 
 /** One node can only send, or only receive. */
 export const oneWay: Fault = (context) => {
-  const node = pickNode(context);
-  if (!node) return undefined;
+  const target = pickTarget(context);
+  if (!target) return undefined;
   const isMute = context.random() < 0.5;
-  return context.world.network.links.cut((from, to) => (isMute ? from : to) === node.id);
+  return context.world.network.links.cut((from, to) => (isMute ? from : to) === target.id);
 };
 
 /** Splits the nodes into two groups. One node reaches both. */
@@ -148,24 +157,24 @@ export const flapping: Fault = (context) => {
 
 /** Delays packets from or to one node. */
 export const slowLink: Fault = (context) => {
-  const node = pickNode(context);
-  if (!node) return undefined;
+  const target = pickTarget(context);
+  if (!target) return undefined;
   const extraMs = millisecondsBetween(context.random, ...EXTRA_LATENCY_MS);
   const [outwards, inwards] = choose(context.random, [
     [true, true],
     [true, false],
     [false, true],
   ] as const);
-  const rule: LinkRule = (from, to) => (outwards && from === node.id) || (inwards && to === node.id);
+  const rule: LinkRule = (from, to) => (outwards && from === target.id) || (inwards && to === target.id);
   return context.world.network.links.slow(rule, extraMs);
 };
 
 /** Breaks one connection, for both sides or only for one. */
 export function brokenConnection(how: 'cut' | 'half-open'): Fault {
   return (context) => {
-    const node = pickNode(context);
-    if (!node) return undefined;
-    const touches = (machine: string, other: string): boolean => machine === node.id || other === node.id;
+    const target = pickTarget(context);
+    if (!target) return undefined;
+    const touches = (machine: string, other: string): boolean => machine === target.id || other === target.id;
     const wasBroken = context.world.network.breakOne(context.random, touches, how);
     return wasBroken ? noUndo : undefined;
   };
@@ -176,14 +185,14 @@ export function brokenConnection(how: 'cut' | 'half-open'): Fault {
  * other nodes, which then take this node for stopped.
  */
 export const refused: Fault = (context) => {
-  const node = pickNode(context);
-  if (!node) return undefined;
+  const target = pickTarget(context);
+  if (!target) return undefined;
   const { network } = context.world;
   const breakFrom = (isFrom: (machine: string) => boolean): boolean =>
-    network.breakOne(context.random, (from, to) => isFrom(from) && to === node.id, 'cut');
+    network.breakOne(context.random, (from, to) => isFrom(from) && to === target.id, 'cut');
   if (context.random() < 0.5) breakFrom(() => true);
   else for (const { id } of context.cluster.nodes) breakFrom((from) => from === id);
-  return network.links.refuse((_, to) => to === node.id);
+  return network.links.refuse((_, to) => to === target.id);
 };
 
 export const dropStorm: Fault = (context) =>
@@ -277,6 +286,9 @@ const RATES = [0.8, 1.25] as const;
 /** Ends a process, and keeps it down for a while. A power cut also loses unflushed data. */
 export function processDeath(how: Death): Fault {
   return (context) => {
+    const server = pickServer(context);
+    server?.kill(how);
+    if (server) return () => server.start();
     const node = pickNode(context);
     if (!node) return undefined;
     context.cluster.hold(node, how);
@@ -286,22 +298,22 @@ export function processDeath(how: Death): Fault {
 
 /** Stops an event loop while time continues: timers fire late and leases expire unnoticed. */
 export const pause: Fault = (context) => {
-  const process = pickNode(context)?.process;
+  const process = pickTarget(context)?.process;
   if (!process || process.isPaused) return undefined;
   process.pause();
   return () => process.resume();
 };
 
 export const clockJump: Fault = (context) => {
-  const node = pickNode(context);
-  if (!node) return undefined;
-  node.clock.jump(millisecondsBetween(context.random, ...JUMP_MS));
+  const target = pickTarget(context);
+  if (!target) return undefined;
+  target.clock.jump(millisecondsBetween(context.random, ...JUMP_MS));
   return noUndo;
 };
 
 export const clockDrift: Fault = (context) => {
-  const node = pickNode(context);
-  if (!node) return undefined;
-  node.clock.drift(millisecondsBetween(context.random, ...RATES));
-  return () => node.clock.drift(1);
+  const target = pickTarget(context);
+  if (!target) return undefined;
+  target.clock.drift(millisecondsBetween(context.random, ...RATES));
+  return () => target.clock.drift(1);
 };

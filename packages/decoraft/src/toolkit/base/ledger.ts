@@ -26,6 +26,8 @@ export const LIMITS = {
   sessions: { keptBy: 'node', setting: 'sessions' },
   subscriptions: { keptBy: 'node', setting: 'subscriptions' },
   liveQueries: { keptBy: 'node', setting: 'subscriptions' },
+  /** The subscriptions to the events of services. */
+  serviceSubscriptions: { keptBy: 'node', setting: 'subscriptions' },
   keptBytes: { keptBy: 'node', setting: 'keptBytes', retryAfterMs: 100 },
   workMs: { keptBy: 'node', setting: 'workMs' },
   loggedBytes: { keptBy: 'node', setting: 'loggedBytes' },

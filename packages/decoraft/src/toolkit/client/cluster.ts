@@ -70,13 +70,13 @@ import { LiveHandle, type LiveQuery, type LiveSink, type RunningQuery } from './
 import { type Declaration, type Declared, Restorer } from './restorer.js';
 import type { WatchedEvents } from './resuming-watcher.js';
 import {
-  type RemoteService,
-  remoteService,
+  type ServerLocator,
   type ServiceCaller,
   ServiceCalls,
   type ServiceName,
   type ServiceTarget,
 } from './service-calls.js';
+import { type RemoteService, remoteService } from './service-client.js';
 import { UserEpochs } from './user-epochs.js';
 
 /** Events of a connection: `cluster.on('statusChanged', …)`. */
@@ -270,10 +270,11 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
     );
     const contracts = new KnownContracts();
     this.services = new ServiceCalls({
+      cluster: this,
       nodes: this.#nodes,
       clock,
       contracts,
-      run: (request, start) => this.#run(request, this.#addFences(start)),
+      run: (request, start) => this.#run(request, this.#addFences(start), true),
       closed: this.#closing.signal,
     });
     this.#epochOptions = {
@@ -413,12 +414,13 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
   }
 
   /**
-   * Returns one node, to call services on that node only: each node has its own service instances.
+   * Returns one node or plain server, to call its own instances of the services. Pass it to the generated
+   * `createAppClient`. Its socket opens at the first call, with the credentials of this connection.
    *
-   * @param address The node's address; it need not be one of those passed to `connect`.
+   * @param address Its address; it need not be one of those passed to `connect`.
    */
   node(address: string): ClusterNode {
-    return new ClusterNode(address, this.services.at(address));
+    return new ClusterNode(this, { getAddress: () => address });
   }
 
   /** Runs a command. Generated clients call this with types. */
@@ -809,10 +811,9 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
   }
 
   /** Runs a user's call. */
-  #run(request: ClientRequest, start: StartCall): Promise<unknown> {
+  #run(request: ClientRequest, start: StartCall, isService = false): Promise<unknown> {
     const { kind, method, options, target } = request;
     // Service methods may run for any length of time: not listed in `waiting`.
-    const isService = kind === 'service' || kind === 'stream';
     const what = isService ? '' : `${target}.${method}`;
     const begin = (call: PendingCall): void => {
       const user = encodeUser(options);
@@ -929,20 +930,26 @@ function getRole({ id, role }: GroupMember, leader: string | undefined): MemberI
 }
 
 /**
- * One node of a cluster, from `cluster.node(address)`: calls the service instances of that node. Closed with
- * the cluster connection.
+ * One node or plain server, from `cluster.node(address)` or `ring.node(key)`: calls its instances of the services.
+ * Closed with the cluster connection.
  */
 export class ClusterNode implements ServiceTarget {
   static {
     markCopy(this.prototype);
   }
 
-  readonly address: string;
   readonly services: ServiceCaller;
+  readonly #locator: ServerLocator;
 
-  constructor(address: string, services: ServiceCaller) {
-    this.address = address;
-    this.services = services;
+  /** @internal */
+  constructor(cluster: Cluster, locator: ServerLocator) {
+    this.services = cluster.services.at(locator);
+    this.#locator = locator;
+  }
+
+  /** @throws DecoraftError `Unavailable` for the node of a ring, while the key has no owner. */
+  get address(): string {
+    return this.#locator.getAddress();
   }
 
   /** Returns an untyped client of a service on this node. */

@@ -28,8 +28,8 @@
  *
  * The other files at the top are public classes:
  *
- * - `machine-client.ts`, `entity-clients.ts`, `service-calls.ts`: the bases of generated clients. Service
- *   calls are never retried.
+ * - `machine-client.ts`, `entity-clients.ts`, `service-client.ts`: the bases of generated clients.
+ *   `service-calls.ts` never retries a call. `service-events.ts` fills a subscription from the stream of a service.
  * - `named-subscription.ts`, with its worker `consumer.ts`: subscriptions that outlive sessions.
  */
 export type { PendingWait, Workers } from '../base/index.js';
@@ -85,15 +85,14 @@ export {
 } from './named-subscription.js';
 export type { Reset } from './connection/reset.js';
 export { type CallOptions, mergeCallOptions, type Metadata } from './connection/options.js';
-export {
-  type RemoteService,
-  type ServiceCall,
-  type ServiceCaller,
-  type ServiceCalls,
-  ServiceClient,
-  type ServiceName,
-  type ServiceTarget,
+export type {
+  ServiceCall,
+  ServiceCaller,
+  ServiceCalls,
+  ServiceName,
+  ServiceTarget,
 } from './service-calls.js';
+export { type RemoteService, ServiceClient } from './service-client.js';
 export type { SessionExpired } from './commands/session.js';
 export type { Subscription, SubscriptionState, SubscriptionStatus } from './events/subscription.js';
 export { WorkflowClient } from './workflow-client.js';

@@ -24,7 +24,7 @@ import type { LiveQueries, LiveQuery } from './reads/live-query.js';
 type BoundMethod = ((...args: unknown[]) => unknown) & {
   client?: object & { live?: Record<string, unknown> };
   operation?: string;
-  /** Set for an index, whose `client` only has the live queries. */
+  /** Set for the event of a service, and for an index, whose `client` only has the live queries. */
   cluster?: Cluster;
 };
 

@@ -1,31 +1,35 @@
 import {
   amendError,
-  assertSameCopy,
   type Clock,
   copyData,
   DecoraftError,
+  getDetail,
   hasCode,
+  type StopListening,
   onAbort,
   type Resolvers,
   waitForItem,
   withoutRetryAdvice,
   withTimeout,
 } from '../base/index.js';
-import type { ArgumentsEncoder, Contract } from '../protocol/index.js';
-import { decodeValue, isBuiltInService, methodId, serviceId } from '../rpc/index.js';
+import { type ArgumentsEncoder, type Contract, decodeEventBatch } from '../protocol/index.js';
+import { decodeValue, isBuiltInService, serviceId } from '../rpc/index.js';
+import type { Cluster } from './cluster.js';
 import { settleWith, takeAbortReason } from './connection/call-tracker.js';
 import {
   CallArguments,
   explainContractMismatch,
   getNodeContracts,
-  getClientOperation,
   type KnownContracts,
 } from './connection/contracts.js';
 import { describeTimeLimit } from './connection/group-call.js';
 import type { ClientRequest } from './connection/interceptors.js';
 import type { NodeRouter, Route } from './connection/nodes.js';
-import { type CallOptions, DEFAULT_TIMEOUT_MS, mergeCallOptions } from './connection/options.js';
+import { type CallOptions, checkCallOptions, DEFAULT_TIMEOUT_MS } from './connection/options.js';
 import { withStreamSignal } from './connection/stream-signal.js';
+import type { ClientSubscription } from './events/subscription.js';
+import type { Unsubscribe } from './listen.js';
+import { EventFeed } from './service-events.js';
 
 /** The name under which a service is registered, with its ID if it has a custom one. */
 export type ServiceName = string | { readonly name: string; readonly id: number };
@@ -71,7 +75,16 @@ export interface ServiceCaller {
   stream(call: ServiceCall, options?: CallOptions): AsyncIterable<unknown>;
 }
 
+/** Chooses the server of each call. */
+export interface ServerLocator {
+  /** @throws DecoraftError `Unavailable` if there is no server at the moment. */
+  getAddress(): string;
+  /** Calls `listener` when the address may have changed. Absent if it never does. */
+  watch?(listener: () => void): StopListening;
+}
+
 export interface ServiceCallsOptions {
+  readonly cluster: Cluster;
   readonly nodes: NodeRouter;
   readonly clock: Clock;
   readonly contracts: KnownContracts;
@@ -82,8 +95,8 @@ export interface ServiceCallsOptions {
   ) => Promise<unknown>;
   /** Aborted when the connection is closed. */
   readonly closed: AbortSignal;
-  /** The node to call; by default any connected one. */
-  readonly address?: string;
+  /** By default, a call goes to any connected node. */
+  readonly locator?: ServerLocator;
 }
 
 export class ServiceCalls implements ServiceCaller {
@@ -93,9 +106,14 @@ export class ServiceCalls implements ServiceCaller {
     this.#options = options;
   }
 
-  /** Returns a caller for one specific node. */
-  at(address: string): ServiceCalls {
-    return new ServiceCalls({ ...this.#options, address });
+  /** @internal */
+  get cluster(): Cluster {
+    return this.#options.cluster;
+  }
+
+  /** @internal Returns a caller for one specific server. */
+  at(locator: ServerLocator): ServiceCalls {
+    return new ServiceCalls({ ...this.#options, locator });
   }
 
   call(call: ServiceCall, options: CallOptions = {}): Promise<unknown> {
@@ -115,12 +133,40 @@ export class ServiceCalls implements ServiceCaller {
         // An interceptor may have set another signal.
         const combinedSignal =
           requestSignal && requestSignal !== options.signal ? AbortSignal.any([ended, requestSignal]) : ended;
-        settleWith(resolvers, this.#stream(call, request, combinedSignal));
+        settleWith(resolvers, this.#stream(call, request, combinedSignal, decodeValue));
       });
     const { closed } = this.#options;
     return {
       [Symbol.asyncIterator]: () => new ServiceStream({ call, signal: options.signal, closed, begin }),
     };
+  }
+
+  /** Subscribes to an event, and returns its values as an async iterable. Generated clients call this with types. */
+  subscribe(call: ServiceCall, options: CallOptions = {}): ClientSubscription {
+    return this.#subscribe({ ...call, args: copyData(call.args) }, withStreamSignal(options));
+  }
+
+  /** Subscribes to an event with a callback. Generated clients call this with types. */
+  listen(given: ServiceCall, options: CallOptions, listener: (value: unknown) => void): Promise<Unsubscribe> {
+    // The callback subscribes again after a gap, and the caller may have changed its objects by then.
+    const call = { ...given, args: copyData(given.args) };
+    const subscribe = (more: CallOptions) => this.#subscribe(call, { ...options, ...more });
+    return this.cluster.listenTo({ what: describeCall(call), signal: options.signal, subscribe }, listener);
+  }
+
+  #subscribe(call: ServiceCall, options: CallOptions): ClientSubscription {
+    const { signal, ...others } = options;
+    const feed = new EventFeed({ ...this.#options, what: describeCall(call), signal });
+    const register = async (): Promise<unknown> => {
+      checkCallOptions(options);
+      return this.#options.run(createRequest('subscription', call, others), (request, resolvers, epoch) => {
+        const { timeoutMs = DEFAULT_TIMEOUT_MS } = request.options;
+        const open = (ended: AbortSignal) => this.#stream(call, request, ended, decodeEventBatch);
+        settleWith(resolvers, feed.start({ open, reset: epoch.ended, timeoutMs }));
+      });
+    };
+    register().catch((thrown: unknown) => feed.subscription.end(DecoraftError.from(thrown)));
+    return feed.subscription;
   }
 
   #call(call: ServiceCall, request: ClientRequest, resolvers: Resolvers, reset: AbortSignal): void {
@@ -138,13 +184,17 @@ export class ServiceCalls implements ServiceCaller {
   }
 
   /** @param signal Ends the stream: aborted by the user's signal or when the connection is closed. */
-  async #stream(
+  async #stream<Item>(
     call: ServiceCall,
     request: ClientRequest,
     signal: AbortSignal,
-  ): Promise<AsyncIterable<unknown>> {
+    decode: (payload: Uint8Array) => Item,
+  ): Promise<AsyncIterable<Item>> {
     const { clock, contracts } = this.#options;
-    const { metadata, timeoutMs = Infinity } = request.options;
+    // A subscription has no effect that a second one would repeat, and its time limit only covers its start.
+    const isRepeatable = request.kind === 'subscription';
+    const { metadata } = request.options;
+    const timeoutMs = isRepeatable ? Infinity : (request.options.timeoutMs ?? Infinity);
     const source = createSource(call, request, signal);
     try {
       const deadlineMs = clock.monotonicMs() + timeoutMs;
@@ -154,9 +204,10 @@ export class ServiceCalls implements ServiceCaller {
       const routes: Route[] = [];
       const open = (route: Route): AsyncIterable<Uint8Array> => {
         const { channel } = route;
-        const options = { timeoutMs: deadlineMs - clock.monotonicMs(), signal, metadata };
+        const options = { timeoutMs: deadlineMs - clock.monotonicMs(), signal, metadata, isRepeatable };
         const { bytes } = args.sendTo(contracts.ofServer(channel));
         routes.push(route);
+        request.onSend?.(route.address);
         channel.expectResponse();
         return source
           ? channel.bidirectionalStream(service, method, bytes, source.encode(args), options)
@@ -165,8 +216,8 @@ export class ServiceCalls implements ServiceCaller {
       const attempts = { args, routes, source };
       const findNext = (reason: unknown) => findNextRoute(this.#options, attempts, reason);
       const toCallerError = (thrown: unknown): unknown =>
-        source ? source.toCallerError(thrown) : toServiceError(thrown, call);
-      return decodeItems(repeatRefused(first, open, findNext), toCallerError);
+        source ? source.toCallerError(thrown) : toServiceError(thrown, call, isRepeatable);
+      return new RoutedStream({ first, open, findNext, decode, toCallerError });
     } catch (thrown) {
       request.options.signal?.throwIfAborted();
       throw toServiceError(thrown, call);
@@ -174,18 +225,19 @@ export class ServiceCalls implements ServiceCaller {
   }
 
   #findConnected(call: ServiceCall): Route | undefined {
-    const { address, nodes } = this.#options;
-    if (address !== undefined) return nodes.findConnected(address);
+    const { locator, nodes } = this.#options;
+    if (locator) return nodes.findConnected(locator.getAddress());
     // Built-in services describe a node.
     return nodes.findForService(isBuiltInService(getServiceName(call)) ? 'configured' : 'all');
   }
 
   #connect(call: ServiceCall, options: CallOptions): Promise<Route> {
-    const { address, clock, nodes } = this.#options;
+    const { clock, locator, nodes } = this.#options;
+    const address = locator?.getAddress();
     const createTimeoutError = (): DecoraftError =>
       new DecoraftError(
         'Unavailable',
-        `${getServiceName(call)}.${call.name}: no node reachable ${describeTimeLimit(options)}; the method was not called, safe to retry`,
+        `${describeCall(call)}: ${address === undefined ? 'no node' : `${address} not`} reachable ${describeTimeLimit(options)}; the method was not called, safe to retry`,
       );
     const { signal, timeoutMs = DEFAULT_TIMEOUT_MS } = options;
     const reached = address === undefined ? nodes.toService(signal) : nodes.to(address, signal);
@@ -196,6 +248,8 @@ export class ServiceCalls implements ServiceCaller {
 function getServiceName({ service }: ServiceCall): string {
   return typeof service === 'string' ? service : String(Object(service).name);
 }
+
+const describeCall = (call: ServiceCall): string => `${getServiceName(call)}.${call.name}`;
 
 /**
  * Returns the wire IDs of the service and method.
@@ -214,17 +268,24 @@ function getServiceIds({ method, service }: ServiceCall): {
 }
 
 /**
- * Converts an error of a call. Names the call if the node lacks the service or method, and has only IDs. Never
+ * Converts an error of a call. Names a service or method that the server lacks, of which it has only the ID. Never
  * tells the caller to repeat a method that may have run.
  */
-function toServiceError(thrown: unknown, call: ServiceCall): DecoraftError {
+function toServiceError(thrown: unknown, call: ServiceCall, isRepeatable = false): DecoraftError {
   const error = DecoraftError.from(thrown);
   const target = getServiceName(call);
-  if (error.mayHaveHappened && !isBuiltInService(target))
-    return withoutRetryAdvice(error, `${target}.${call.name}`);
+  if (error.mayHaveHappened && !isRepeatable && !isBuiltInService(target))
+    return withoutRetryAdvice(error, describeCall(call));
   if (error.code === 'SchemaMismatch')
     return explainContractMismatch(error, { contract: call.contract, target });
-  return error.code === 'Unimplemented' ? amendError(error, { prefix: `${target}.${call.name}: ` }) : error;
+  if (error.code !== 'Unimplemented') return error;
+  const isAbsent = getDetail(error, 'isAbsent') === true;
+  if (!isAbsent && !getDetail(error, 'lacksMethod'))
+    return amendError(error, { prefix: `${describeCall(call)}: ` });
+  const problem = isAbsent
+    ? `the server has no service '${target}'; check the address, and the option services of that server`
+    : `the service '${target}' of the server has no method ${call.name}; deploy the same version on both sides`;
+  return new DecoraftError('Unimplemented', `${describeCall(call)}: ${problem}`, { data: error.data });
 }
 
 /** Encodes a stream sent by the caller, and remembers the error if the stream itself throws. */
@@ -245,7 +306,7 @@ class ArgumentStream {
     if (!isAsyncIterable(source)) {
       throw new DecoraftError(
         'InvalidArgument',
-        `${getServiceName(call)}.${call.name} takes a stream: pass an AsyncIterable, for example the result of an async generator function`,
+        `${describeCall(call)} takes a stream: pass an AsyncIterable, for example the result of an async generator function`,
       );
     }
     this.#call = call;
@@ -356,7 +417,7 @@ class ServiceStream implements AsyncIterator<unknown, undefined> {
       if (!this.#hasEnded) this.#removeListeners.push(onAbort(reset, this.#end));
     });
     if (isAsyncIterable(items)) return items[Symbol.asyncIterator]();
-    const message = `${getServiceName(call)}.${call.name}: an interceptor must return an AsyncIterable for a stream`;
+    const message = `${describeCall(call)}: an interceptor must return an AsyncIterable for a stream`;
     throw new DecoraftError('InvalidArgument', message);
   }
 
@@ -424,6 +485,7 @@ class UnaryCall implements Resolvers<Uint8Array> {
     this.#routes.push(route);
     try {
       this.#reset.throwIfAborted();
+      this.#request.onSend?.(route.address);
       const args = this.#args.sendTo(this.#options.contracts.ofServer(route.channel));
       route.channel.expectResponse();
       route.channel.start(service, method, args.bytes, options, this, this.#source?.encode(args));
@@ -474,7 +536,7 @@ interface Attempts {
  * to the node's contract, or another node. Otherwise throws `reason`.
  */
 async function findNextRoute(
-  { address, nodes }: ServiceCallsOptions,
+  { locator, nodes }: ServiceCallsOptions,
   { args, routes, source }: Attempts,
   reason: unknown,
 ): Promise<Route> {
@@ -485,7 +547,7 @@ async function findNextRoute(
   // A node of 1.0.0-rc.6 grants credit before it checks the contract. Then only later calls adapt.
   if (source?.isRead) throw reason;
   if (isAdapted) return routes.at(-1)!;
-  const mayMove = address === undefined && isRefusal(error);
+  const mayMove = !locator && isRefusal(error);
   const other = mayMove && (await nodes.toOtherService(routes.map((route) => route.address)));
   if (!other) throw reason;
   return other;
@@ -501,7 +563,7 @@ function isRefusal(thrown: unknown): boolean {
   return getNodeContracts(thrown).contract !== undefined || hasCode(thrown, 'Unimplemented', 'Unavailable');
 }
 
-function createRequest(kind: 'service' | 'stream', call: ServiceCall, options: CallOptions): ClientRequest {
+function createRequest(kind: ClientRequest['kind'], call: ServiceCall, options: CallOptions): ClientRequest {
   const { args } = call;
   const request = { kind, target: getServiceName(call), method: call.name, args, options };
   return 'source' in call ? { ...request, source: call.source } : request;
@@ -515,128 +577,60 @@ function createSource(
   return 'source' in call ? new ArgumentStream(call, source, ended) : undefined;
 }
 
-/** Opens a stream, and again on the next route if a node refuses it. A refusal never follows an item. */
-async function* repeatRefused(
-  first: Route,
-  open: (route: Route) => AsyncIterable<Uint8Array>,
-  findNext: (reason: unknown) => Promise<Route>,
-): AsyncGenerator<Uint8Array, void> {
-  for (let route = first; ;) {
+interface RoutedStreamOptions<Item> {
+  readonly first: Route;
+  readonly open: (route: Route) => AsyncIterable<Uint8Array>;
+  readonly findNext: (reason: unknown) => Promise<Route>;
+  readonly decode: (payload: Uint8Array) => Item;
+  readonly toCallerError: (thrown: unknown) => unknown;
+}
+
+/**
+ * Opens a stream, and again on the next route if a node refuses it. A refusal never follows an item. Not a generator,
+ * which would cost several promises for each item.
+ */
+class RoutedStream<Item> implements AsyncIterableIterator<Item, undefined> {
+  readonly #options: RoutedStreamOptions<Item>;
+  #payloads: AsyncIterator<Uint8Array> | undefined;
+  #first: Promise<IteratorResult<Uint8Array>> | undefined;
+  /** Whether a node has accepted the stream. */
+  #isRouted = false;
+
+  constructor(options: RoutedStreamOptions<Item>) {
+    this.#options = options;
+  }
+
+  [Symbol.asyncIterator](): this {
+    return this;
+  }
+
+  async next(): Promise<IteratorResult<Item, undefined>> {
     try {
-      return yield* open(route);
+      if (this.#first && !this.#isRouted) await this.#first.catch(() => undefined);
+      const { done, value } = await (this.#first ? this.#payloads!.next() : (this.#first = this.#route()));
+      return done ? { done, value: undefined } : { done: false, value: this.#options.decode(value) };
     } catch (thrown) {
-      route = await findNext(thrown);
+      await this.return();
+      throw this.#options.toCallerError(thrown);
     }
   }
-}
 
-async function* decodeItems(
-  payloads: AsyncIterable<Uint8Array>,
-  toCallerError: (thrown: unknown) => unknown,
-): AsyncGenerator<unknown, void> {
-  try {
-    for await (const payload of payloads) yield decodeValue(payload);
-  } catch (thrown) {
-    throw toCallerError(thrown);
-  }
-}
-
-/** An untyped client of a service. */
-export interface RemoteService {
-  /**
-   * Calls a method that returns a single result. Never retried.
-   *
-   * @param method The name of the handler.
-   * @param args Its positional arguments.
-   * @param options `timeoutMs`, `signal` and `metadata`.
-   * @throws DecoraftError An error of the handler; `Unimplemented` if the service or method does not exist;
-   *   `Unavailable` or `Overloaded` if the method has not run; `Indeterminate` if it may have.
-   */
-  call(method: string, args?: readonly unknown[], options?: CallOptions): Promise<unknown>;
-  /**
-   * Calls a method that returns a stream. Each loop over the result makes its own call when it starts, and
-   * leaving the loop cancels it. There is no time limit unless `timeoutMs` is set. Throws the same errors as
-   * {@link call}, after the items that arrived before.
-   */
-  stream(method: string, args?: readonly unknown[], options?: CallOptions): AsyncIterable<unknown>;
-}
-
-/** @param name The name under which the service is registered, with its ID if it has a custom one. */
-export function remoteService(host: ServiceTarget, name: ServiceName): RemoteService {
-  const createCall = (method: string, args: readonly unknown[]): ServiceCall => ({
-    service: name,
-    method: methodId(method),
-    name: method,
-    args,
-  });
-  return {
-    call: (method, args = [], options = {}) => host.services.call(createCall(method, args), options),
-    stream: (method, args = [], options = {}) => host.services.stream(createCall(method, args), options),
-  };
-}
-
-/** The base class of generated clients of services. */
-export abstract class ServiceClient {
-  /** The text of the generated table, which nodes compare with theirs. Hand-written clients have none. */
-  protected static readonly table: string | undefined = undefined;
-
-  protected readonly host: ServiceTarget;
-  protected readonly serviceName: ServiceName;
-  protected readonly options: CallOptions;
-
-  /**
-   * @param host Where to call: any connected node of a cluster from `connect`, or one node,
-   *   `cluster.node(address)`.
-   * @param serviceName The name under which the service is registered, and its ID if it was given one.
-   * @param options For every call made through this object. Streams have no time limit unless `timeoutMs` is
-   *   given.
-   */
-  constructor(host: ServiceTarget, serviceName: ServiceName, options: CallOptions = {}) {
-    assertSameCopy(host, 'the connection');
-    this.host = host;
-    this.serviceName = serviceName;
-    this.options = options;
+  async return(): Promise<IteratorResult<Item, undefined>> {
+    await this.#payloads?.return?.();
+    return { done: true, value: undefined };
   }
 
-  /**
-   * Returns the same client with different call options. Omitted options are unchanged. A subclass whose
-   * constructor has other parameters must override this method.
-   */
-  with(options: CallOptions): this {
-    const Client = this.constructor as new (...args: ConstructorParameters<typeof ServiceClient>) => this;
-    return new Client(this.host, this.serviceName, mergeCallOptions(this.options, options));
-  }
-
-  protected unary<Result>(name: string, args: readonly unknown[]): Promise<Result> {
-    return this.host.services.call(this.#call(name, args), this.options) as Promise<Result>;
-  }
-
-  protected serverStream<Item>(name: string, args: readonly unknown[]): AsyncIterable<Item> {
-    return this.host.services.stream(this.#call(name, args), this.options) as AsyncIterable<Item>;
-  }
-
-  protected clientStream<Result>(
-    name: string,
-    args: readonly unknown[],
-    source: AsyncIterable<unknown>,
-  ): Promise<Result> {
-    return this.host.services.call({ ...this.#call(name, args), source }, this.options) as Promise<Result>;
-  }
-
-  protected bidirectionalStream<Item>(
-    name: string,
-    args: readonly unknown[],
-    source: AsyncIterable<unknown>,
-  ): AsyncIterable<Item> {
-    return this.host.services.stream(
-      { ...this.#call(name, args), source },
-      this.options,
-    ) as AsyncIterable<Item>;
-  }
-
-  #call(name: string, args: readonly unknown[]) {
-    const { table } = this.constructor as typeof ServiceClient;
-    const { id, contract, encode } = getClientOperation(table, name);
-    return { service: this.serviceName, method: id, name, args, contract, encode };
+  async #route(): Promise<IteratorResult<Uint8Array>> {
+    const { findNext, first, open } = this.#options;
+    for (let route = first; ;) {
+      try {
+        this.#payloads = open(route)[Symbol.asyncIterator]();
+        const result = await this.#payloads.next();
+        this.#isRouted = true;
+        return result;
+      } catch (thrown) {
+        route = await findNext(thrown);
+      }
+    }
   }
 }

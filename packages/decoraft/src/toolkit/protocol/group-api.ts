@@ -24,6 +24,7 @@ import {
   writeCalls,
   writePositions,
 } from './log-entries.js';
+import type { Problem } from './problems.js';
 import { readMany } from './read-many.js';
 import { readSlots, type SlotRange, writeSlots } from './splits.js';
 
@@ -382,6 +383,15 @@ export function inGroup(group: string): { readonly metadata: Readonly<Record<str
 
 /** The service with the operators' methods that every group has. */
 export const ADMIN_SERVICE = 'decoraft.admin';
+
+/** Only a plain server has this service. Its method `report` returns a {@link PlainServerReport}. */
+export const PLAIN_SERVER_SERVICE = 'decoraft.server';
+
+export interface PlainServerReport {
+  /** The names of the user's services. */
+  readonly services: readonly string[];
+  readonly problems: readonly Problem[];
+}
 
 /** Reply to `keepAlive`, in milliseconds. */
 export function encodeSessionTimeout(timeoutMs: number): Uint8Array {

@@ -13,6 +13,7 @@
  *    whether a client and a node of different versions fit.
  * 4. `log-entries.ts`, `members.ts`, `group-settings.ts`: the contents of the log.
  * 5. `group-api.ts`, `message-limits.ts`: requests, replies and events of a group, and their sizes.
+ *    `service-events.ts`: the events of a service.
  * 6. `canonical-encoding.ts`, `positional/`, `json-values.ts`: encodings of values and arguments.
  */
 export * from './ids.js';
@@ -193,6 +194,13 @@ export {
   MIN_MESSAGE_BYTES,
   REQUEST_HEADROOM_BYTES,
 } from './message-limits.js';
+export {
+  createSlowSubscriberError,
+  decodeEventBatch,
+  encodeEventBatch,
+  type EventBatch,
+  MAX_EVENT_DELAY_MS,
+} from './service-events.js';
 export { canonicalDecode, canonicalEncode, canonicalKey, parseCanonicalKey } from './canonical-encoding.js';
 export {
   type ArgumentsEncoder,

@@ -35,7 +35,9 @@ export function formatTable(table: OperationTable | ServiceTable): readonly stri
   if ('service' in table) {
     return [
       `service ${table.service}`,
-      ...table.methods.map((method) => `rpc ${describeOperation(method)}`),
+      ...table.methods.map(
+        (method) => `${method.kind === 'sub' ? 'sub' : 'rpc'} ${describeOperation(method)}`,
+      ),
       ...types,
     ];
   }
@@ -181,6 +183,10 @@ class Parser {
   }
 
   method(): ServiceMethod {
+    if (this.#accept('sub')) {
+      const event = this.signature();
+      return { id: stableHash(event.name), kind: 'sub', ...event };
+    }
     this.#accept('rpc');
     const name = this.#name();
     const { parameters, rest, source } = this.#parameters();

@@ -1,6 +1,7 @@
 import {
   type Access,
   type CheckAccess,
+  type Clock,
   DecoraftError,
   getErrorMessageWithoutCode,
   type InputLimit,
@@ -10,6 +11,7 @@ import {
 import type { CallOptions, Channel, Metadata } from './channel.js';
 import type { Account } from './security/quotas.js';
 import { decodeValue, encodeValue } from './values.js';
+import type { WorkScheduler } from './work-scheduler.js';
 
 /** Context of a call, besides its payload. */
 export interface CallContext {
@@ -36,10 +38,18 @@ export interface CallContext {
   readonly idempotencyKey?: string;
   /** @internal */
   readonly pass: InputMeter;
+  /** @internal */
+  readonly server: { readonly clock: Clock; readonly scheduler: WorkScheduler };
+  /**
+   * Aborts {@link signal}, unless it has aborted before. Sends nothing to the caller.
+   *
+   * @internal
+   */
+  abort(reason: DecoraftError): void;
 }
 
 /**
- * The part of the gate's `Pass` with which a handler reads further input.
+ * The part of the gate's `Pass` with which a handler reads further input, or waits for events.
  *
  * @internal
  */
@@ -47,6 +57,7 @@ export interface InputMeter {
   readonly account: Account | undefined;
   decode<Result>(read: () => Result, limit: InputLimit): Result;
   release(bytes: number): void;
+  setIdle(isIdle: boolean): void;
 }
 
 /** An identified caller. Its checks log a refusal and throw `PermissionDenied`, or `Unauthenticated` for a visitor. */

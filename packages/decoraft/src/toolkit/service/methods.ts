@@ -17,11 +17,19 @@ import {
   type InputParameter,
   parseInput,
   readCall,
+  type Schema,
   type ServiceMethod,
   type ServiceTable,
 } from '../protocol/index.js';
 import { type CallContext, decodeValue, encodeValue, type Method, Refusal } from '../rpc/index.js';
-import { getInputSchemas, getRoles } from '../state-machine/index.js';
+import {
+  bindEvent,
+  checkSubscriptionBytes,
+  getEventOptions,
+  getInputSchemas,
+  getRoles,
+} from '../state-machine/index.js';
+import { ServiceEvent } from './events.js';
 import type { RpcService } from './rpc-service.js';
 
 /**
@@ -343,8 +351,45 @@ function createMethod(procedure: Procedure): Method {
         kind,
         handle: (payload, payloads, call) => toStream(procedure, read(call, payload, payloads), call),
       };
+    case 'sub': {
+      const event = getEvent(procedure);
+      const handle = (payload: Uint8Array, call: CallContext): AsyncIterable<Uint8Array> => {
+        checkSubscriptionBytes(procedure.where, payload.length);
+        const args = read(call, payload);
+        return event.subscribe(args, call, () => admit(procedure, args, call));
+      };
+      // Other callers cause the events, so a subscriber neither pays for them nor waits for its turn.
+      return { ...common, kind: 'stream', scheduling: 'start', handle };
+    }
     default:
       return unreachable(kind);
+  }
+}
+
+/** By the field of the service, because an instance may be registered several times. */
+const events = new WeakMap<object, ServiceEvent>();
+
+function getEvent({ method, service, table, where }: Procedure): ServiceEvent {
+  const trim = (schema: Schema, value: unknown): unknown =>
+    dropUndeclared(schema, table.types, value, { takesNaN: true });
+  return events.getOrInsertComputed(Reflect.get(service, method.name) as object, (field) => {
+    const event = new ServiceEvent(where);
+    bindEvent(field, (given, value) => {
+      const parameters = method.parameters.map(({ schema }, at) => trim(schema, given[at]));
+      event.notify(parameters, () => encodeValue(trim(method.result, value)));
+    });
+    return event;
+  });
+}
+
+async function admit(procedure: Procedure, args: readonly unknown[], context: CallContext): Promise<unknown> {
+  const { method, service } = procedure;
+  const check = getEventOptions(Reflect.get(service, method.name))?.admit;
+  if (!check) return true;
+  try {
+    return await runInCall(service, context, () => Reflect.apply(check, service, args) as unknown);
+  } catch (thrown) {
+    return rethrow(procedure, maskError(thrown, args, context));
   }
 }
 

@@ -1,8 +1,11 @@
-import { assertSameCopy, DecoraftError, markCopy } from '../base/index.js';
+import { assertSameCopy, DecoraftError, is, markCopy, parseOptions } from '../base/index.js';
 import { parseTable, type ServiceTable } from '../protocol/index.js';
 import type { CallContext, Method, Service } from '../rpc/index.js';
 import {
+  type EventOptions,
+  getEventOptions,
   getMemberTags,
+  isEvent,
   type InputOptions,
   memberDecorator,
   type MemberTag,
@@ -13,6 +16,8 @@ import {
 import { createMethods, type ErrorCodes, getCurrentCall } from './methods.js';
 
 type ServiceClass = abstract new (...args: never[]) => RpcService;
+
+const EVENT_OPTIONS = is.options<EventOptions<never>>({ admit: is.callback });
 
 const tables = new WeakMap<object, ServiceTable>();
 const errorCodes = new WeakMap<object, ErrorCodes>();
@@ -62,7 +67,10 @@ function validateService(service: RpcService): ServiceTable {
   return table;
 }
 
-function checkMember(className: string, { kind, member }: MemberTag, service: RpcService): void {
+function checkMember(className: string, tag: MemberTag, service: RpcService): void {
+  const { kind, member } = tag;
+  const value: unknown = Reflect.get(service, member);
+  if (kind === 'sub') return checkEvent(className, tag, value);
   if (kind !== 'rpc') {
     throw createMistake(
       className,
@@ -70,7 +78,6 @@ function checkMember(className: string, { kind, member }: MemberTag, service: Rp
       `is decorated with @${kind}, which is for machines; use @rpc in services`,
     );
   }
-  const value: unknown = Reflect.get(service, member);
   if (typeof value !== 'function') {
     throw createMistake(className, member, 'is decorated with @rpc but is not a method');
   }
@@ -79,11 +86,26 @@ function checkMember(className: string, { kind, member }: MemberTag, service: Rp
   }
 }
 
+function checkEvent(className: string, tag: MemberTag, value: unknown): void {
+  if (!isEvent(value))
+    throw createMistake(
+      className,
+      tag.member,
+      'is decorated with @sub but is not an event; assign event<…>()',
+    );
+  const option = ['access', 'input', 'internal', 'was'].find((name) => name in tag);
+  if (option) {
+    const problem = `has the option ${option}, but the @sub of a service only takes roles`;
+    throw createMistake(className, tag.member, `${problem}; to check its parameters, pass admit to event()`);
+  }
+  parseOptions(`${className}.${tag.member}`, EVENT_OPTIONS, getEventOptions(value) ?? {});
+}
+
 function assertTableUpToDate(className: string, decorated: ReadonlySet<string>, table: ServiceTable): void {
   const generated = new Set(table.methods.map(({ name }) => name));
   for (const member of decorated) {
     if (generated.has(member)) continue;
-    const message = 'is decorated with @rpc but missing in the generated table; run `decoraft generate`';
+    const message = 'is decorated but missing in the generated table; run `decoraft generate`';
     throw createMistake(className, member, message);
   }
   for (const name of generated) {
@@ -101,8 +123,8 @@ function createMistake(className: string, member: string, what: string): Decoraf
 }
 
 /**
- * Base class of services. Clients call the methods decorated with `@rpc` on any node. Fields are local to
- * each node and process: put data that all nodes must agree on into a machine.
+ * Base class of services. Clients call the methods decorated with `@rpc` on any node, and subscribe to the events
+ * decorated with `@sub`. Fields are local to each node and process: put data that all nodes must agree on into a machine.
  *
  * With `static readonly service`, the generator adds the class to `services` and to the `AppClient` under that name.
  *

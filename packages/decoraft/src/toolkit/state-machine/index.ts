@@ -83,11 +83,15 @@ export { type EntityRef, type IndexRef, type Ref, ref } from './api/ref.js';
 export { getStatedName, statesEntities } from './api/names.js';
 export { getFormerNames, renamed } from './api/renamed.js';
 export {
+  bindEvent,
   event,
   type EventName,
+  type EventOptions,
   type EventParameters,
   type EventSource,
   type EventValue,
+  getEventOptions,
+  isEvent,
   type Notifier,
 } from './api/event.js';
 export { areEqualOutcomes, type WatchedResult } from './replica/live/live-results.js';
@@ -172,6 +176,7 @@ export {
   removeSessions,
 } from './replica/snapshot/snapshot-stream.js';
 export {
+  checkSubscriptionBytes,
   eventPrefix,
   type EventSelection,
   getEventPrefix,

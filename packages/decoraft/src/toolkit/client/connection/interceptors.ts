@@ -16,6 +16,8 @@ export interface ClientRequest {
   /** The stream sent by the caller, if a service method takes one. */
   readonly source?: AsyncIterable<unknown>;
   readonly options: CallOptions;
+  /** An interceptor may set it for a service. Called with the address of the server before each attempt. */
+  readonly onSend?: (address: string) => void;
 }
 
 /**

@@ -83,6 +83,9 @@ const URGENT_BYTES = 256 * 1024;
  * A slow loop is safe: unread events are queued, first in the client and then on the cluster, up to the
  * group's limits `pendingEvents` and `pendingEventBytes`. Beyond those, the subscription ends with
  * `SubscriptionOverflow`.
+ *
+ * The events of a service are not stored. Such a subscription ends with `Unavailable` when its connection does. It
+ * ends with `SubscriptionOverflow`, and drops its unread events, if there are 1,024 of them or one is 2 s late.
  */
 export interface Subscription<Value> extends AsyncIterable<Value>, SubscriptionState {
   /** Resolves when the subscription is registered: the events of every later command are delivered. */
@@ -173,6 +176,14 @@ export class ClientSubscription implements Subscription<unknown> {
     return this.#end !== undefined;
   }
 
+  get unreadCount(): number {
+    return this.#queue.length - this.#consumedCount;
+  }
+
+  get oldestUnread(): QueuedEvent | undefined {
+    return this.#queue[this.#consumedCount];
+  }
+
   /** The position of the last consumed event. */
   get consumed(): EventPosition {
     return this.#consumed;
@@ -206,7 +217,7 @@ export class ClientSubscription implements Subscription<unknown> {
   push(event: QueuedEvent): void {
     const { position } = event;
     if (this.#end || this.#hasMissedEvents || compareEventPositions(position, this.#received) <= 0) return;
-    if (this.#queue.length - this.#consumedCount >= QUEUE_LIMIT) {
+    if (this.unreadCount >= QUEUE_LIMIT) {
       this.#hasMissedEvents = true;
       return;
     }
@@ -221,11 +232,15 @@ export class ClientSubscription implements Subscription<unknown> {
     if (error) this.#registered.reject(error);
     if (this.#end) return;
     // Unread events belong to the former user or cluster.
-    if (getDetail(error, 'reset') !== undefined) this.#queue.length = this.#consumedCount;
+    if (getDetail(error, 'reset') !== undefined) this.dropUnread();
     this.#end = { error };
     this.#status.become({ kind: 'ended', reason: error });
     this.#ended.resolve(error);
     this.#wakeConsumer();
+  }
+
+  dropUnread(): void {
+    this.#queue.length = this.#consumedCount;
   }
 
   /** Ends the subscription because its connection was closed. */

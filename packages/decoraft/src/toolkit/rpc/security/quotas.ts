@@ -64,7 +64,10 @@ export interface Quotas extends StoredQuotas {
   readonly sessions: number;
   /** The longest timeout of a session. A longer one is shortened. */
   readonly sessionTimeoutMs: number;
-  /** Subscriptions, per group; separately, live queries on one node. Large parameters count as several. */
+  /**
+   * Subscriptions, per group; separately, live queries on one node. For both, large parameters count as several.
+   * Separately, subscriptions to the services of one node.
+   */
   readonly subscriptions: number;
   /** Decoded arguments, HTTP bodies and the results of live queries; separately, the unacknowledged replies and events of each group. */
   readonly keptBytes: number;
@@ -135,7 +138,14 @@ const MIN_VISITOR_MESSAGE_BYTES = 64 << 10;
 /** The limits of things that a user acquires and releases. */
 export type Resource = Extract<
   LimitName,
-  'calls' | 'commands' | 'connections' | 'keptBytes' | 'liveQueries' | 'sessions' | 'subscriptions'
+  | 'calls'
+  | 'commands'
+  | 'connections'
+  | 'keptBytes'
+  | 'liveQueries'
+  | 'serviceSubscriptions'
+  | 'sessions'
+  | 'subscriptions'
 >;
 
 export interface AcquireOptions {

@@ -192,6 +192,8 @@ export class Dispatcher {
   item(requestId: number, payload: Uint8Array): void {
     this.#waiting.endWait(requestId);
     const reason = this.#requestStreams.item(requestId, payload);
+    const open = this.#streams.get(requestId);
+    if (open) open.counts.receivedItems += 1;
     if (reason) this.#fail(requestId, reason);
   }
 
@@ -304,7 +306,16 @@ export class Dispatcher {
     const scope = isBuiltInService(registered.service)
       ? undefined
       : new StreamScope(fullName, (isIdle) => call.pass.setIdle(isIdle));
-    const open: ActiveStream = { call, serviceId: service, fullName, items, scope };
+    const open: ActiveStream = {
+      call,
+      serviceId: service,
+      fullName,
+      items,
+      counts: registered.streams,
+      scope,
+    };
+    open.counts.started += 1;
+    open.counts.open += 1;
     this.#streams.set(requestId, open);
     this.#streamCount += 1;
     this.#deadlines.note(call.deadlineMs);
@@ -348,6 +359,7 @@ export class Dispatcher {
     if (open.stream?.closing) await open.stream.closing;
     release();
     this.#streamCount -= 1;
+    open.counts.open -= 1;
   }
 
   /**
@@ -489,7 +501,7 @@ export class Dispatcher {
     const pass = this.#identified.begin(decoded);
     if (registered.bare.scheduling !== 'none') scheduler.overruns.recordCall(pass.account?.id);
     if (pass.caller) admit(pass, registered, payload);
-    return new IncomingCall(pass, this.#connection, decoded, deadlineMs, clock);
+    return new IncomingCall(pass, this.#connection, decoded, deadlineMs, this.#scope);
   }
 
   /** Handles a settled handler. Sends the response only if the request is still pending. */
@@ -552,17 +564,23 @@ export class IncomingCall implements CallContext {
   readonly caller: Caller | undefined;
   /** In monotonic time; Infinity without a deadline. */
   readonly deadlineMs: number;
-  readonly #clock: Clock;
+  readonly server: CallContext['server'];
   #controller: AbortController | undefined;
   #reason: DecoraftError | undefined;
 
-  constructor(pass: Pass, connection: ConnectionInfo, metadata: Metadata, deadlineMs: number, clock: Clock) {
+  constructor(
+    pass: Pass,
+    connection: ConnectionInfo,
+    metadata: Metadata,
+    deadlineMs: number,
+    server: CallContext['server'],
+  ) {
     this.pass = pass;
     this.caller = pass.caller;
     this.connection = connection;
     this.metadata = metadata;
     this.deadlineMs = deadlineMs;
-    this.#clock = clock;
+    this.server = server;
   }
 
   get principal(): Principal {
@@ -582,7 +600,7 @@ export class IncomingCall implements CallContext {
 
   get remainingMs(): number | undefined {
     if (this.deadlineMs === Infinity) return undefined;
-    return Math.max(0, this.deadlineMs - this.#clock.monotonicMs());
+    return Math.max(0, this.deadlineMs - this.server.clock.monotonicMs());
   }
 
   /** Cancels the call and aborts its signal. */

@@ -23,7 +23,7 @@
  * dispatcher.
  */
 export type { HttpHandler, HttpRequest, HttpResponse } from './http-routes.js';
-export { type RpcServerOptions, SERVER_TYPES } from './options.js';
+export { type RpcServerOptions, SERVER_TYPES, type SimulatedHost, simulation } from './options.js';
 export { isRpcHttpServer } from './websocket-listener.js';
 export { type HandlerWrapper, RpcServer } from './rpc-server.js';
 export { stderrLogger } from './stderr-logger.js';

@@ -31,7 +31,7 @@ interface LocalScope {
 }
 
 const CONNECTION = { id: 0, remoteAddress: 'local', maxResultBytes: Infinity };
-const NO_METER: InputMeter = { account: undefined, decode: (read) => read(), release() {} };
+const NO_METER: InputMeter = { account: undefined, decode: (read) => read(), release() {}, setIdle() {} };
 
 /**
  * Runs a unary method with its interceptors. Rejects with the handler's own error, which may contain secrets; with
@@ -65,6 +65,8 @@ export async function callLocally(
     caller: undefined,
     idempotencyKey,
     pass: NO_METER,
+    server: { clock, scheduler },
+    abort: (reason) => ended.abort(reason),
   };
   const handle = async (): Promise<Uint8Array> => {
     serviceLimiter?.acquire();

@@ -106,9 +106,23 @@ const SERVER = is.options<RpcServerOptions>({
   variables: is.checkedLater,
 });
 
+/** The computer of a process in a simulation. */
+export interface SimulatedHost {
+  /** Also its host name. */
+  readonly id: string;
+  /** Returns the options that replace those of a server, so that it uses no real socket, clock or key. */
+  getServerOptions(): Partial<RpcServerOptions>;
+}
+
+/** A running simulation sets this, so that the user's own code starts its servers in the simulated network. */
+export const simulation = {
+  findHost: (): SimulatedHost | undefined => undefined,
+};
+
 /** @throws DecoraftError `InvalidArgument` for an unknown or invalid option, and for an open server in production. */
-export function resolveServerOptions(given: RpcServerOptions): ResolvedServerOptions {
-  parseOptions('RpcServer', SERVER, given);
+export function resolveServerOptions(own: RpcServerOptions): ResolvedServerOptions {
+  parseOptions('RpcServer', SERVER, own);
+  const given = own.listener ? own : { ...own, ...simulation.findHost()?.getServerOptions() };
   const { variables = process.env } = given;
   assertSpelling(variables, { DECORAFT_SECRET: given.secret ?? given.tls?.ca, NODE_ENV: undefined });
   const { secret = given.tls?.ca === undefined ? variables['DECORAFT_SECRET'] : undefined } = given;

@@ -40,7 +40,12 @@ import type { ApiHandler } from './http-exchange.js';
 import { type HttpHandler, type HttpRequest, HttpRoutes } from './http-routes.js';
 import { callLocally, type LocalCall } from './local-call.js';
 import { type ResolvedServerOptions, resolveServerOptions, type RpcServerOptions } from './options.js';
-import { type ServiceDescription, type ServiceOptions, ServiceRegistry } from './service-registry.js';
+import {
+  type ServiceDescription,
+  type ServiceOptions,
+  ServiceRegistry,
+  type StreamCounts,
+} from './service-registry.js';
 import {
   checkOrigins,
   listenLocally,
@@ -68,6 +73,8 @@ export interface ServerStatistics {
   readonly displacedConnections: number;
   /** Durations of the unary methods that have been called, by `service/method`. */
   readonly durations: ReadonlyMap<string, DurationHistogram>;
+  /** The streams and subscriptions of the methods that have had any, by `service/method`. */
+  readonly streams: ReadonlyMap<string, Readonly<StreamCounts>>;
   /** Refused and failed requests by error code. Codes after the first 64 count as `_OTHER`. */
   readonly errors: ReadonlyMap<string, number>;
 }
@@ -374,7 +381,7 @@ export class RpcServer {
       certificates: this.#security.tls?.lifetimes ?? [],
       connections: this.#connections.size,
       displacedConnections: this.#scope.gate.seats.displacedCount + (this.#security.tls?.displacedCount ?? 0),
-      durations: this.#registry.durations(),
+      ...this.#registry.measure(),
       errors: this.#errors,
     };
   }

@@ -126,6 +126,15 @@ export interface RegisteredMethod {
   readonly readsContext: boolean;
   /** Only for unary methods: the duration of a stream says nothing about the server. */
   readonly duration: DurationHistogram | undefined;
+  readonly streams: StreamCounts;
+}
+
+/** The streams of one method or event. */
+export interface StreamCounts {
+  open: number;
+  started: number;
+  sentItems: number;
+  receivedItems: number;
 }
 
 interface RegisteredService {
@@ -208,15 +217,19 @@ export class ServiceRegistry {
     }));
   }
 
-  /** Durations of the unary methods that have been called, by `service/method`. */
-  durations(): ReadonlyMap<string, DurationHistogram> {
-    const durations = new Map<string, DurationHistogram>();
+  /** Returns the measures of the methods that have been called, by `service/method`. */
+  measure(): { durations: Map<string, DurationHistogram>; streams: Map<string, StreamCounts> } {
+    const measures = {
+      durations: new Map<string, DurationHistogram>(),
+      streams: new Map<string, StreamCounts>(),
+    };
     for (const { methods, name } of this.#services.values()) {
-      for (const { duration, method } of methods.values()) {
-        if (duration?.count) durations.set(`${name}/${method.name}`, duration);
+      for (const { duration, method, streams } of methods.values()) {
+        if (duration?.count) measures.durations.set(`${name}/${method.name}`, duration);
+        if (streams.started > 0) measures.streams.set(`${name}/${method.name}`, streams);
       }
     }
-    return durations;
+    return measures;
   }
 
   /** Returns the ID that is now free; `undefined` if there was no such service. */
@@ -232,8 +245,8 @@ export class ServiceRegistry {
   }
 
   /**
-   * @throws DecoraftError `Unimplemented` if there is no such method or, with `data.isAbsent`, no such
-   *   service; `Unavailable` if the service has been unregistered, because another server may still have it.
+   * @throws DecoraftError `Unimplemented` with `data.lacksMethod` or, if there is no such service, with
+   *   `data.isAbsent`; `Unavailable` if the service has been unregistered, because another server may still have it.
    */
   resolve(service: number, method: number): RegisteredMethod {
     if (this.#last?.method === method && this.#last.service === service) return this.#last.found;
@@ -244,6 +257,7 @@ export class ServiceRegistry {
       throw new DecoraftError(
         'Unimplemented',
         `service '${registered.name}' has no method with the ID ${method}`,
+        { data: { lacksMethod: true } },
       );
     this.#last = { service, method, found };
     return found;
@@ -528,6 +542,7 @@ function indexMethods(
       fullName: `${serviceName}.${method.name}`,
       serviceLimiter,
       duration: method.kind === 'unary' ? new DurationHistogram() : undefined,
+      streams: { open: 0, started: 0, sentItems: 0, receivedItems: 0 },
       readsContext: interceptors.length > 0 || !service.ignoresContext,
     });
   }

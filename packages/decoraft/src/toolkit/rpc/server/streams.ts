@@ -11,7 +11,7 @@ import { ITEM_OVERHEAD_BYTES, StreamReceiver, StreamSender } from '../streams.js
 import type { WorkScheduler } from '../work-scheduler.js';
 import type { ResponseWriter } from './connection.js';
 import type { ConnectionLimiter, IncomingCall } from './dispatcher.js';
-import type { ServiceLimiter } from './service-registry.js';
+import type { ServiceLimiter, StreamCounts } from './service-registry.js';
 
 /** The kind of work for the scheduler. */
 const STREAM_ITEMS = 'items of streams';
@@ -157,6 +157,7 @@ export interface ActiveStream {
   readonly serviceId: number;
   readonly fullName: string;
   readonly items: IncomingRequestStream | undefined;
+  readonly counts: StreamCounts;
   /** Ends the subscriptions and live queries of the handler. */
   readonly scope: StreamScope | undefined;
   /** Set if the handler returns a stream. */
@@ -207,6 +208,7 @@ async function respondWithStream(
   open.stream = new ResponseStream(creditBytes, {
     item(item) {
       responses.send('item', requestId, item);
+      open.counts.sentItems += 1;
       // A method that schedules its own items pushes them, so other users may have caused them.
       if (method.scheduling) return;
       responses.charge(item);

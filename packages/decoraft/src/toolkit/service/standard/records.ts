@@ -108,6 +108,8 @@ export interface ReflectedSignature {
   readonly rest?: ParameterSchema;
   /** The parameter that is a stream, if any. */
   readonly source?: SourceSchema;
+  /** Set for a `@sub`, whose method has the kind `stream`. */
+  readonly isEvent?: true;
   /** Type of the result, or of each item if it is a stream. */
   readonly result: Schema;
 }

@@ -99,7 +99,12 @@ function reflectMethod(description: MethodDescription): ReflectedMethod {
   if (!procedure) return { name, id, kind };
   const { parameters, rest, result, source } = procedure.method;
   const signature = { parameters, ...(rest ? { rest } : {}), ...(source ? { source } : {}), result };
-  return { name, id, kind, signature };
+  return {
+    name,
+    id,
+    kind,
+    signature: procedure.method.kind === 'sub' ? { ...signature, isEvent: true } : signature,
+  };
 }
 
 /** Returns the description added by `RpcService`. Other services may use the field for anything. */

@@ -212,7 +212,8 @@ export const qry = memberDecorator<MethodTag, QueryOptions>('qry');
 export const index = memberDecorator<MethodTag, IndexOptions>('index');
 
 /**
- * A field that holds an {@link event}: clients subscribe to it, and commands notify it.
+ * A field that holds an {@link event}: clients subscribe to it, and the commands of a machine notify it. An event of
+ * a service goes through no log, and only reaches the subscribers of its server. It takes only the option `roles`.
  *
  * @example
  * ```ts

@@ -3,15 +3,16 @@ import { DecoraftError } from '../../base/index.js';
 /** Notifies the subscribers of an event that selected equal parameters. */
 export interface Notifier<Value> {
   /**
-   * Sends `value` to every subscriber with equal parameters. The leader delivers it after the command has
-   * been applied.
+   * Sends `value` to every subscriber with equal parameters. For a machine, the leader delivers it after the command
+   * has been applied. A service may call this at any time, and only reaches the subscribers of its own server.
    *
-   * @throws DecoraftError `InvalidArgument` outside of a command, or if `value` cannot be encoded.
+   * @throws DecoraftError `InvalidArgument` for a machine outside of a command, for a service that no server has
+   *   registered, and if `value` cannot be encoded.
    */
   notify(value: Value): void;
 }
 
-/** An event of a machine. Call it with the selecting parameters to get a {@link Notifier}. */
+/** An event of a machine or service. Call it with the selecting parameters to get a {@link Notifier}. */
 export type EventSource<Parameters extends readonly unknown[], Value> = (
   ...parameters: Parameters
 ) => Notifier<Value>;
@@ -32,11 +33,26 @@ export type EventValue<Machine, Name extends keyof Machine> =
 /** Receives the notifications of an event. */
 export type Emit = (parameters: readonly unknown[], value: unknown) => void;
 
+/** Options of {@link event}. Only the events of a service take them. */
+export interface EventOptions<Parameters extends readonly unknown[]> {
+  /**
+   * Decides on each subscription by its parameters, after the roles have matched. Any result but `true` refuses it
+   * with `PermissionDenied`, also for a caller with the secret. An error fails it like the call of a method.
+   *
+   * The function runs once, as a call of the service. So `this.context.principal` is the subscriber, and
+   * `this.context.signal` aborts when the subscription ends, for any reason.
+   */
+  readonly admit?: (...parameters: Parameters) => boolean | Promise<boolean>;
+}
+
 const BIND = Symbol('decoraft.event.bind');
 
 interface Bindable {
   [BIND]: (emit: Emit) => void;
 }
+
+/** Only has the events that were given options. */
+const optionsByEvent = new WeakMap<object, EventOptions<never>>();
 
 /**
  * Declares an event. Subscribers receive the values of notifications with equal parameters; the return type
@@ -48,10 +64,9 @@ interface Bindable {
  * @sub onKeyInserted = event<(key: string) => string>();
  * ```
  */
-export function event<Signature extends (...parameters: never[]) => unknown>(): EventSource<
-  Parameters<Signature>,
-  ReturnType<Signature>
-> {
+export function event<Signature extends (...parameters: never[]) => unknown>(
+  options?: EventOptions<Parameters<Signature>>,
+): EventSource<Parameters<Signature>, ReturnType<Signature>> {
   let emit: Emit = throwOutsideCommand;
   const source = (...parameters: readonly unknown[]): Notifier<ReturnType<Signature>> => ({
     notify: (value) => emit(parameters, value),
@@ -61,18 +76,23 @@ export function event<Signature extends (...parameters: never[]) => unknown>(): 
   };
   // Not enumerable: events are not part of the machine's state.
   Object.defineProperty(source, BIND, { value: bind });
+  if (options) optionsByEvent.set(source, options);
   return source;
 }
 
 const throwOutsideCommand: Emit = () => {
   throw new DecoraftError(
     'InvalidArgument',
-    'notify() was called on a machine that is not registered; register it with a node first',
+    'notify() was called on a machine or service that is not registered; register it with a node first',
   );
 };
 
 export function isEvent(value: unknown): boolean {
   return typeof value === 'function' && BIND in value;
+}
+
+export function getEventOptions(source: unknown): EventOptions<never> | undefined {
+  return optionsByEvent.get(source as object);
 }
 
 /** Connects an event to the receiver of its notifications. */

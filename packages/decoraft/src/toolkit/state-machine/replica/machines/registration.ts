@@ -16,7 +16,7 @@ import {
 } from '../../../protocol/index.js';
 import { getMemberTags, getRoles, type MemberTag } from '../../api/decorators.js';
 import { isEntities } from '../../api/entities.js';
-import { isEvent } from '../../api/event.js';
+import { getEventOptions, isEvent } from '../../api/event.js';
 import type { StateMachine } from '../../api/machine.js';
 import {
   adoptState,
@@ -246,6 +246,14 @@ function checkMember(className: string, { input, kind, member }: MemberTag, inst
       throw mistake(className, member, 'is decorated with @sub but is not an event; assign event<…>()');
     }
     if (input) throw mistake(className, member, 'is an event, which has no option input; remove it');
+    if (getEventOptions(value)) {
+      const problem = 'passes options to event(), but only a service takes them';
+      throw mistake(
+        className,
+        member,
+        `${problem}; restrict the subscribers with the static access of the class`,
+      );
+    }
     return;
   }
   if (typeof value !== 'function')

@@ -1,0 +1,118 @@
+/**
+ * `npm run bench -- servers [--only 'calls|streams|events' --rounds 5]`: a plain server against gRPC and Connect, and
+ * its events against `ws` and Socket.IO, all with TLS. Each server and each client has a process of its own. The rounds
+ * of the systems alternate, and each figure is a median. Needs `openssl`.
+ */
+import { execFileSync, fork } from 'node:child_process';
+import { once } from 'node:events';
+import { parseArgs } from 'node:util';
+import { createSecret } from 'decoraft/server';
+import { TYPESCRIPT_FLAGS } from '../support/processes.js';
+import { median } from '../support/quantiles.js';
+import { rounded } from '../support/rounded.js';
+
+const { only = '', rounds = 5 } = parseArgs({
+  options: { only: { type: 'string' }, rounds: { type: 'string' } },
+}).values;
+const WARM_UP_ROUNDS = 2;
+const ROUND_MS = 600;
+const SUBSCRIBERS = 1_000;
+const SIZES = [
+  { bytes: 64, items: 500, events: 30 },
+  { bytes: 65_536, items: 20, events: 4 },
+];
+
+function createKeys() {
+  const options = 'req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout - -subj /CN=localhost';
+  const names = ['-addext', 'subjectAltName=DNS:localhost,IP:127.0.0.1'];
+  const pem = execFileSync('openssl', [...options.split(' '), ...names], { encoding: 'utf8', stdio: 'pipe' });
+  const [key, cert] = pem.split(/(?=-----BEGIN)/);
+  return { cert, key, secret: createSecret() };
+}
+
+async function start(system) {
+  const child = fork(new URL('process.mjs', import.meta.url), [system], { execArgv: [...TYPESCRIPT_FLAGS] });
+  child.on('exit', (code) => code && process.exit(code));
+  await once(child, 'message');
+  const run = async (name, argument) => {
+    child.send({ name, argument });
+    return (await once(child, 'message'))[0].result;
+  };
+  return { run, stop: () => child.kill('SIGKILL') };
+}
+
+/** Starts the server and the client of each system for the duration of `work`. */
+async function withSystems(names, prepare, work) {
+  const keys = createKeys();
+  const systems = [];
+  for (const name of names) {
+    const [server, client] = await Promise.all([start(name), start(name)]);
+    await prepare(client, { ...keys, port: await server.run('serve', keys) });
+    systems.push({ name, server, client });
+  }
+  await work(systems);
+  for (const { client, server } of systems) for (const { stop } of [client, server]) stop();
+}
+
+/** Returns the figure of each system, and the ratio of Decoraft's figure to it within a round. */
+async function compare(systems, measure) {
+  const results = [];
+  for (let round = -WARM_UP_ROUNDS; round < Number(rounds); round++) {
+    const figures = [];
+    for (const system of systems) figures.push(await measure(system));
+    if (round >= 0) results.push(figures);
+  }
+  const figures = systems.map(({ name }, at) => [name, median(results.map((each) => each[at]))]);
+  const ratios = systems.map(({ name }, at) => [`÷ ${name}`, median(results.map((each) => each[0] / each[at]))]);
+  return rounded(Object.fromEntries([...figures, ...ratios.slice(1)]));
+}
+
+async function compareRates(systems, title, name) {
+  if (!new RegExp(only).test(title)) return;
+  const rows = [];
+  for (const { bytes, items } of SIZES) {
+    for (const callers of [1, 64]) {
+      const options = { bytes, callers, items, roundMs: ROUND_MS };
+      rows.push({ bytes, callers, ...(await compare(systems, ({ client }) => client.run(name, options))) });
+    }
+  }
+  console.log(title);
+  console.table(rows);
+}
+
+/** Each event is published after the previous one has arrived everywhere, so no system can send two at once. */
+async function measureEvents({ client, server }, { bytes, events }, sides) {
+  const readCpuMs = async () => {
+    let totalMs = await server.run('readCpuMs');
+    if (sides === 'both') totalMs += await client.run('readCpuMs');
+    return totalMs;
+  };
+  const startMs = await readCpuMs();
+  for (let count = 0; count < events; count++) {
+    await server.run('publish', bytes);
+    await client.run('receive', SUBSCRIBERS);
+  }
+  return ((await readCpuMs()) - startMs) / events;
+}
+
+if (new RegExp(only).test('calls') || new RegExp(only).test('streams')) {
+  const open = (client, target) => client.run('open', target);
+  await withSystems(['Decoraft', 'grpc-js', 'Connect'], open, async (systems) => {
+    await compareRates(systems, 'Unary calls per second', 'call');
+    await compareRates(systems, 'Items of streams per second', 'stream');
+  });
+}
+if (new RegExp(only).test('events')) {
+  const subscribe = (client, target) => client.run('subscribe', { ...target, count: SUBSCRIBERS });
+  await withSystems(['Decoraft', 'ws', 'Socket.IO'], subscribe, async (systems) => {
+    const rows = [];
+    for (const size of SIZES) {
+      for (const sides of ['server', 'both']) {
+        const figures = await compare(systems, (system) => measureEvents(system, size, sides));
+        rows.push({ bytes: size.bytes, sides, ...figures });
+      }
+    }
+    console.log(`Milliseconds of CPU for one event to ${SUBSCRIBERS} subscribers`);
+    console.table(rows);
+  });
+}

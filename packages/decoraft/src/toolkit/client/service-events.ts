@@ -1,0 +1,177 @@
+/** Fills a subscription from the stream of a service, and ends it instead of delivering an old backlog. */
+import { amendError, DecoraftError, onAbort, sleep, type StopListening, withTimeout } from '../base/index.js';
+import {
+  createSlowSubscriberError,
+  type EventBatch,
+  MAX_EVENT_DELAY_MS,
+  type SubscriptionId,
+} from '../protocol/index.js';
+import { decodeValue } from '../rpc/index.js';
+import { isSignal } from './connection/options.js';
+import {
+  ClientSubscription,
+  endOnAbort,
+  type QueuedEvent,
+  reportListenerError,
+  type SubscriptionFeed,
+} from './events/subscription.js';
+import type { ServerLocator, ServiceCallsOptions } from './service-calls.js';
+
+/** The stream identifies a subscription. */
+const NO_ID = 0 as SubscriptionId;
+const MAX_UNREAD_EVENTS = 1_024;
+/** The clocks of client and server may drift apart by this fraction, without looking like a delay. */
+const MAX_DRIFT = 0.001;
+
+interface EventFeedOptions extends Pick<ServiceCallsOptions, 'clock' | 'closed' | 'cluster' | 'locator'> {
+  /** Names the event in errors: `rooms.onMoved`. */
+  readonly what: string;
+  readonly signal: AbortSignal | undefined;
+}
+
+interface TimedEvent extends QueuedEvent {
+  /** The monotonic time after which the event is late. */
+  readonly dueMs: number;
+}
+
+interface Attempt {
+  /** Requests the stream, which must end when the signal aborts. */
+  readonly open: (ended: AbortSignal) => Promise<AsyncIterable<EventBatch>>;
+  /** See `Epoch.ended`. */
+  readonly reset: AbortSignal;
+  /** Limits the wait for the server's confirmation. */
+  readonly timeoutMs: number;
+}
+
+export class EventFeed implements SubscriptionFeed {
+  readonly subscription: ClientSubscription = new ClientSubscription(this);
+  readonly #options: EventFeedOptions;
+  /** The shortest time that a batch has taken, plus the unknown difference between the two clocks. */
+  #offsetMs = Infinity;
+  /** The server's time of the latest batch. */
+  #batchTimeMs = 0;
+  #eventCount = 0;
+
+  constructor(options: EventFeedOptions) {
+    this.#options = options;
+    if (isSignal(options.signal)) endOnAbort(options.signal, this.subscription);
+  }
+
+  /** Resolves when the server has confirmed the subscription. After a rejection, an interceptor may call it again. */
+  async start({ open, reset, timeoutMs }: Attempt): Promise<void> {
+    const { clock, closed, locator, what } = this.#options;
+    const { subscription } = this;
+    const ended = new AbortController();
+    const removeListeners = [
+      watchAddress(locator, () => subscription.end(createMovedError(what))),
+      onAbort(closed, () => subscription.endWithConnection()),
+      onAbort(reset, () => subscription.end(reset.reason as DecoraftError)),
+    ];
+    const stop = (): void => {
+      for (const removeListener of removeListeners) removeListener();
+      ended.abort(new DecoraftError('Cancelled', `the subscription to ${what} has ended`));
+    };
+    void subscription.ended.then(stop);
+    const confirm = async (): Promise<AsyncIterable<EventBatch>> => {
+      const batches = await open(ended.signal);
+      const first = await batches[Symbol.asyncIterator]().next();
+      if (!first.done) this.#measure(first.value);
+      return batches;
+    };
+    const createTimeoutError = (): DecoraftError =>
+      new DecoraftError(
+        'Unavailable',
+        `${what}: no server confirmed it within ${timeoutMs} ms; subscribe again`,
+      );
+    try {
+      const batches = await withTimeout(clock, timeoutMs, confirm(), createTimeoutError, ended.signal);
+      subscription.markRegistered(NO_ID);
+      subscription.setLive(true);
+      void this.#follow(batches);
+    } catch (thrown) {
+      stop();
+      if (!subscription.hasEnded) throw thrown;
+      // Its owner may have closed it, and a loop that waits for the registration then ends without an error.
+      subscription.markRegistered(NO_ID);
+    }
+  }
+
+  /** The end of the subscription cancels its stream, and the server keeps no events. So these have nothing to do. */
+  async unsubscribe(): Promise<void> {}
+  async acknowledge(): Promise<void> {}
+  resume(): void {}
+  consumed(): void {}
+
+  report(thrown: unknown): void {
+    reportListenerError(this.#options.cluster.logger, thrown);
+  }
+
+  /** Reads without waiting for the consumer, so that a backlog is always visible here. Never rejects. */
+  async #follow(batches: AsyncIterable<EventBatch>): Promise<void> {
+    const { clock, what } = this.#options;
+    const { subscription } = this;
+    try {
+      for await (const batch of batches) {
+        const dueMs = this.#measure(batch);
+        // A loop that has stopped reading would otherwise keep a thousand large events.
+        this.#assertInTime((subscription.oldestUnread as TimedEvent | undefined)?.dueMs ?? dueMs);
+        for (const value of batch.values) {
+          // A burst may fill the queue before a fast loop has had its turn.
+          if (subscription.unreadCount >= MAX_UNREAD_EVENTS) await sleep(clock, 0);
+          if (subscription.unreadCount >= MAX_UNREAD_EVENTS) throw createSlowSubscriberError(what);
+          subscription.push(this.#createEvent(value, dueMs));
+        }
+      }
+      throw new DecoraftError('Unavailable', 'the server has ended the stream');
+    } catch (thrown) {
+      const error = DecoraftError.from(thrown);
+      if (error.code === 'SubscriptionOverflow') this.#overflow();
+      else subscription.end(amendError(error, { prefix: `the subscription to ${what} has ended: ` }));
+    }
+  }
+
+  /** Returns the time of this client after which the events of a batch are late. */
+  #measure({ timeMs }: EventBatch): number {
+    const driftMs = MAX_DRIFT * (timeMs - this.#batchTimeMs);
+    this.#offsetMs = Math.min(this.#offsetMs + driftMs, this.#options.clock.monotonicMs() - timeMs);
+    this.#batchTimeMs = timeMs;
+    return timeMs + this.#offsetMs + MAX_EVENT_DELAY_MS;
+  }
+
+  #createEvent(bytes: Uint8Array, dueMs: number): TimedEvent {
+    const value = (): unknown => {
+      this.#assertInTime(dueMs);
+      return decodeValue(bytes);
+    };
+    return { position: { index: ++this.#eventCount, ordinal: 0 }, bytes: bytes.length, value, dueMs };
+  }
+
+  #assertInTime(dueMs: number): void {
+    if (this.#options.clock.monotonicMs() > dueMs) throw this.#overflow();
+  }
+
+  #overflow(): DecoraftError {
+    const error = createSlowSubscriberError(this.#options.what);
+    this.subscription.dropUnread();
+    this.subscription.end(error);
+    return error;
+  }
+}
+
+/** Calls `onMoved` once the locator has another address than now, or none. */
+function watchAddress(locator: ServerLocator | undefined, onMoved: () => void): StopListening {
+  if (!locator?.watch) return () => undefined;
+  const address = locator.getAddress();
+  return locator.watch(() => {
+    try {
+      if (locator.getAddress() === address) return;
+    } catch {
+      // The next attempt reports that there is no server.
+    }
+    onMoved();
+  });
+}
+
+function createMovedError(what: string): DecoraftError {
+  return new DecoraftError('Unavailable', `${what}: the key has moved to another server; subscribe again`);
+}

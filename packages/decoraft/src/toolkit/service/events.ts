@@ -1,0 +1,118 @@
+/** The `@sub` fields of services. Each subscription is one stream of the RPC layer, and ends with it. */
+import { createRefusal, type DecoraftError, onAbort } from '../base/index.js';
+import { canonicalKey, createSlowSubscriberError } from '../protocol/index.js';
+import type { CallContext } from '../rpc/index.js';
+import { type Subscriber, Topic } from './topic.js';
+
+type Item = IteratorResult<Uint8Array, undefined>;
+
+const END: Item = { done: true, value: undefined };
+
+/** One event of one instance of a service. */
+export class ServiceEvent {
+  /** Names the event in errors: `Rooms.onMoved`. */
+  readonly where: string;
+  /** By the canonical key of their parameters. A topic only exists while it has subscribers. */
+  readonly topics = new Map<string, Topic>();
+
+  constructor(where: string) {
+    this.where = where;
+  }
+
+  /** @param encode Returns the value. It is only called if there is a subscriber. */
+  notify(parameters: readonly unknown[], encode: () => Uint8Array): void {
+    this.topics.get(canonicalKey(parameters))?.publish(encode());
+  }
+
+  /** @param admit Runs the service's check. Only `true` admits the caller. */
+  subscribe(
+    parameters: readonly unknown[],
+    context: CallContext,
+    admit: () => Promise<unknown>,
+  ): AsyncIterable<Uint8Array> {
+    const key = canonicalKey(parameters);
+    return { [Symbol.asyncIterator]: () => new SubscriptionStream(this, key, context, admit) };
+  }
+}
+
+/** Not a generator, whose `return` would wait for the next event, long after the subscriber has gone. */
+class SubscriptionStream implements AsyncIterator<Uint8Array, undefined>, Subscriber {
+  readonly #event: ServiceEvent;
+  readonly #key: string;
+  readonly #context: CallContext;
+  readonly #admit: () => Promise<unknown>;
+  #opening: Promise<Item> | undefined;
+  /** Set from the admission to the end. */
+  #topic: Topic | undefined;
+  #overflow: DecoraftError | undefined;
+  /** Settles the pending call of {@link next}. */
+  #resolve: ((item: Item | Promise<Item>) => void) | undefined;
+
+  constructor(event: ServiceEvent, key: string, context: CallContext, admit: () => Promise<unknown>) {
+    this.#event = event;
+    this.#key = key;
+    this.#context = context;
+    this.#admit = admit;
+  }
+
+  next(): Promise<Item> {
+    if (!this.#opening)
+      return (this.#opening = this.#open().catch((thrown: unknown) => this.#refuse(thrown)));
+    return new Promise((resolve) => {
+      this.#resolve = resolve;
+      this.wake();
+    });
+  }
+
+  /** Waits for a running check, so that it counts towards the quota `calls` until it ends. */
+  async return(): Promise<Item> {
+    this.#context.abort(createRefusal('Cancelled', `the subscription to ${this.#event.where} has ended`));
+    await this.#opening?.catch(() => undefined);
+    return END;
+  }
+
+  wake(): void {
+    const resolve = this.#resolve;
+    if (!resolve) return;
+    const value = this.#topic?.take(this);
+    if (this.#topic && !value) return;
+    this.#resolve = undefined;
+    if (value) resolve({ done: false, value });
+    else resolve(this.#overflow ? Promise.reject(this.#overflow) : END);
+  }
+
+  drop(): void {
+    this.#overflow = createSlowSubscriberError(this.#event.where);
+    this.#context.abort(this.#overflow);
+  }
+
+  async #open(): Promise<Item> {
+    const { topics, where } = this.#event;
+    const { pass, principal, server, signal } = this.#context;
+    pass.account?.acquire('serviceSubscriptions');
+    onAbort(signal, () => this.#end());
+    if ((await this.#admit()) !== true) {
+      const message = `${JSON.stringify(principal.id)} may not subscribe to ${where} with these parameters: its admit() refused it`;
+      throw createRefusal('PermissionDenied', message);
+    }
+    if (signal.aborted) return END;
+    // Otherwise a user's subscriptions would use up the quota for its calls.
+    pass.setIdle(true);
+    this.#topic = topics.getOrInsertComputed(this.#key, () => new Topic(server));
+    return { done: false, value: this.#topic.add(this) };
+  }
+
+  /** Aborts the signal, on which `admit` may have registered its cleanup. */
+  #refuse(thrown: unknown): never {
+    this.#context.abort(createRefusal('Cancelled', `the subscription to ${this.#event.where} was refused`));
+    throw thrown;
+  }
+
+  #end(): void {
+    this.#context.pass.account?.release('serviceSubscriptions');
+    this.#topic?.remove(this);
+    if (this.#topic?.isEmpty) this.#event.topics.delete(this.#key);
+    this.#topic = undefined;
+    this.wake();
+  }
+}

@@ -1,0 +1,145 @@
+/**
+ * # The subscribers of one event with equal parameters
+ *
+ * The events form one linked list of batches, and each subscriber only points to the next batch that it needs. So an
+ * event is encoded and kept once, and the garbage collector frees a batch when the last subscriber has passed it.
+ *
+ * No user pays for that memory, because all subscribers share it. Instead, a subscriber that is too far behind is
+ * dropped, so a topic only holds the events of the last few seconds.
+ */
+import type { Timer } from '../base/index.js';
+import { encodeEventBatch, MAX_EVENT_DELAY_MS } from '../protocol/index.js';
+import type { CallContext } from '../rpc/index.js';
+
+/** A batch takes no event that would make it larger than this, unless it is empty. */
+const BATCH_BYTES = 65_536;
+/** A subscriber that lacks more bytes than this is dropped, however recent the events are. */
+const MAX_BEHIND_BYTES = 16 << 20;
+/** Subscribers are woken in groups, so that the scheduler can interrupt the work for a large topic. */
+const WAKE_COUNT = 64;
+/** The kind of work for the scheduler. */
+const DELIVERY = 'events of services';
+
+class Batch {
+  /** The size of all earlier events of the topic. */
+  readonly startBytes: number;
+  timeMs = 0;
+  values: Uint8Array[] = [];
+  /** Set once the batch takes no more events. */
+  sealed: { readonly payload: Uint8Array; readonly next: Batch } | undefined;
+
+  constructor(startBytes: number) {
+    this.startBytes = startBytes;
+  }
+
+  get isEmpty(): boolean {
+    return !this.sealed && this.values.length === 0;
+  }
+}
+
+export interface Subscriber {
+  /** Called after {@link Topic.take} has returned nothing, once there is a batch. */
+  wake(): void;
+  /** Called if the subscriber is too far behind. It must call {@link Topic.remove}. */
+  drop(): void;
+}
+
+export class Topic {
+  readonly #server: CallContext['server'];
+  readonly #nextBatches = new Map<Subscriber, Batch>();
+  /** In the order in which they have caught up, so those with a batch come first. */
+  readonly #waiting = new Set<Subscriber>();
+  #newest = new Batch(0);
+  #totalBytes = 0;
+  #isWakePlanned = false;
+  /** Set while a subscriber may be behind. */
+  #review: Timer | undefined;
+
+  constructor(server: CallContext['server']) {
+    this.#server = server;
+  }
+
+  get isEmpty(): boolean {
+    return this.#nextBatches.size === 0;
+  }
+
+  /** Returns the batch that confirms the subscription. The subscriber receives only later events. */
+  add(subscriber: Subscriber): Uint8Array {
+    if (!this.#newest.isEmpty) this.#seal();
+    this.#nextBatches.set(subscriber, this.#newest);
+    return encodeEventBatch({ timeMs: this.#server.clock.monotonicMs(), values: [] });
+  }
+
+  remove(subscriber: Subscriber): void {
+    this.#nextBatches.delete(subscriber);
+    this.#waiting.delete(subscriber);
+    if (this.isEmpty) this.#review?.cancel();
+  }
+
+  publish(value: Uint8Array): void {
+    const isFull = this.#totalBytes - this.#newest.startBytes + value.length > BATCH_BYTES;
+    if (isFull && !this.#newest.isEmpty) this.#seal();
+    if (isFull) this.#dropSlow();
+    if (this.isEmpty) return;
+    if (this.#newest.isEmpty) this.#newest.timeMs = this.#server.clock.monotonicMs();
+    this.#newest.values.push(value);
+    this.#totalBytes += value.length;
+    this.#planWake();
+    this.#planReview();
+  }
+
+  /** Returns the next batch of a subscriber. Without one, the subscriber waits for {@link Subscriber.wake}. */
+  take(subscriber: Subscriber): Uint8Array | undefined {
+    const batch = this.#nextBatches.get(subscriber)!;
+    if (batch.isEmpty) return void this.#waiting.add(subscriber);
+    const { next, payload } = batch.sealed ?? this.#seal();
+    this.#nextBatches.set(subscriber, next);
+    return payload;
+  }
+
+  #seal(): NonNullable<Batch['sealed']> {
+    const batch = this.#newest;
+    this.#newest = new Batch(this.#totalBytes);
+    batch.sealed = { payload: encodeEventBatch(batch), next: this.#newest };
+    batch.values = [];
+    return batch.sealed;
+  }
+
+  /** The delay also gathers all events of this turn of the event loop in one batch. */
+  #planWake(): void {
+    if (this.#isWakePlanned) return;
+    this.#isWakePlanned = true;
+    this.#server.scheduler.enqueue(DELIVERY, 0, () => {
+      this.#isWakePlanned = false;
+      this.#wakeSome();
+      this.#server.scheduler.followMicrotasks();
+    });
+  }
+
+  #wakeSome(): void {
+    let count = 0;
+    for (const subscriber of this.#waiting) {
+      if (this.#nextBatches.get(subscriber)!.isEmpty) return;
+      if (count === WAKE_COUNT) return this.#planWake();
+      count += 1;
+      this.#waiting.delete(subscriber);
+      subscriber.wake();
+    }
+  }
+
+  #planReview(): void {
+    this.#review ??= this.#server.clock.after(MAX_EVENT_DELAY_MS, () => {
+      this.#review = undefined;
+      this.#dropSlow();
+      if (this.#nextBatches.values().some(({ isEmpty }) => !isEmpty)) this.#planReview();
+    });
+  }
+
+  #dropSlow(): void {
+    const oldestMs = this.#server.clock.monotonicMs() - MAX_EVENT_DELAY_MS;
+    for (const [subscriber, { isEmpty, startBytes, timeMs }] of this.#nextBatches) {
+      const isSlow = timeMs < oldestMs || this.#totalBytes - startBytes > MAX_BEHIND_BYTES;
+      if (isSlow && !isEmpty) subscriber.drop();
+    }
+  }
+}
