@@ -18,12 +18,20 @@ const WARM_UP_ROUNDS = 2;
 const ROUND_MS = 600;
 const SUBSCRIBERS = 1_000;
 const SIZES = [
-  { bytes: 64, items: 500, events: 30 },
-  { bytes: 65_536, items: 20, events: 4 },
+  { bytes: 64, items: 500 },
+  { bytes: 65_536, items: 20 },
+];
+/** `burst` events are published in one turn of the event loop, `turns` times in each round. */
+const EVENTS = [
+  { bytes: 64, burst: 1, turns: 30 },
+  { bytes: 64, burst: 10, turns: 6 },
+  { bytes: 4_096, burst: 1, turns: 12 },
+  { bytes: 65_536, burst: 1, turns: 3 },
 ];
 
 function createKeys() {
-  const options = 'req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout - -subj /CN=localhost';
+  const options =
+    'req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout - -subj /CN=localhost';
   const names = ['-addext', 'subjectAltName=DNS:localhost,IP:127.0.0.1'];
   const pem = execFileSync('openssl', [...options.split(' '), ...names], { encoding: 'utf8', stdio: 'pipe' });
   const [key, cert] = pem.split(/(?=-----BEGIN)/);
@@ -63,7 +71,10 @@ async function compare(systems, measure) {
     if (round >= 0) results.push(figures);
   }
   const figures = systems.map(({ name }, at) => [name, median(results.map((each) => each[at]))]);
-  const ratios = systems.map(({ name }, at) => [`÷ ${name}`, median(results.map((each) => each[0] / each[at]))]);
+  const ratios = systems.map(({ name }, at) => [
+    `÷ ${name}`,
+    median(results.map((each) => each[0] / each[at])),
+  ]);
   return rounded(Object.fromEntries([...figures, ...ratios.slice(1)]));
 }
 
@@ -80,19 +91,14 @@ async function compareRates(systems, title, name) {
   console.table(rows);
 }
 
-/** Each event is published after the previous one has arrived everywhere, so no system can send two at once. */
-async function measureEvents({ client, server }, { bytes, events }, sides) {
-  const readCpuMs = async () => {
-    let totalMs = await server.run('readCpuMs');
-    if (sides === 'both') totalMs += await client.run('readCpuMs');
-    return totalMs;
-  };
-  const startMs = await readCpuMs();
-  for (let count = 0; count < events; count++) {
-    await server.run('publish', bytes);
-    await client.run('receive', SUBSCRIBERS);
+/** Returns the server's CPU per event. Each burst begins after the previous one has arrived everywhere. */
+async function measureEvents({ client, server }, { burst, bytes, turns }) {
+  const startMs = await server.run('readCpuMs');
+  for (let turn = 0; turn < turns; turn++) {
+    await server.run('publish', { burst, bytes });
+    await client.run('receive', burst * SUBSCRIBERS);
   }
-  return ((await readCpuMs()) - startMs) / events;
+  return ((await server.run('readCpuMs')) - startMs) / (burst * turns);
 }
 
 if (new RegExp(only).test('calls') || new RegExp(only).test('streams')) {
@@ -106,13 +112,11 @@ if (new RegExp(only).test('events')) {
   const subscribe = (client, target) => client.run('subscribe', { ...target, count: SUBSCRIBERS });
   await withSystems(['Decoraft', 'ws', 'Socket.IO'], subscribe, async (systems) => {
     const rows = [];
-    for (const size of SIZES) {
-      for (const sides of ['server', 'both']) {
-        const figures = await compare(systems, (system) => measureEvents(system, size, sides));
-        rows.push({ bytes: size.bytes, sides, ...figures });
-      }
+    for (const { burst, bytes, turns } of EVENTS) {
+      const figures = await compare(systems, (system) => measureEvents(system, { burst, bytes, turns }));
+      rows.push({ bytes, burst, ...figures });
     }
-    console.log(`Milliseconds of CPU for one event to ${SUBSCRIBERS} subscribers`);
+    console.log(`Milliseconds of the server's CPU for one event to ${SUBSCRIBERS} subscribers`);
     console.table(rows);
   });
 }

@@ -44,7 +44,8 @@ const functions = {
     const note = createNote(options.bytes);
     return measure(async () => {
       let count = 0;
-      for await (const { body } of client.repeat(note, options.items)) count += Number(body.length === options.bytes);
+      for await (const { body } of client.repeat(note, options.items))
+        count += Number(body.length === options.bytes);
       return count;
     }, options);
   },
@@ -52,7 +53,9 @@ const functions = {
     const listener = () => ++receivedCount === awaited?.count && awaited.resolve();
     for (let user = 0; user < count; user++) await system.subscribe(target, `user-${user}`, listener);
   },
-  publish: (bytes) => server.publish(createNote(bytes, true)),
+  publish({ burst, bytes }) {
+    for (let count = 0; count < burst; count++) server.publish(createNote(bytes, true));
+  },
   async receive(count) {
     if (receivedCount < count) await new Promise((resolve) => (awaited = { count, resolve }));
     receivedCount = 0;
@@ -63,6 +66,8 @@ const functions = {
   },
 };
 
-process.on('message', async ({ argument, name }) => process.send({ result: await functions[name](argument) }));
+process.on('message', async ({ argument, name }) =>
+  process.send({ result: await functions[name](argument) }),
+);
 process.on('disconnect', () => process.exit());
 process.send({});

@@ -41,7 +41,12 @@ async function* repeatNote({ count, note: { author, body } }) {
 const decoraft = {
   async serve({ secret }) {
     const echo = new Echo();
-    const { address } = await startNode({ machines: false, services: { echo }, listen: '127.0.0.1:0', secret });
+    const { address } = await startNode({
+      machines: false,
+      services: { echo },
+      listen: '127.0.0.1:0',
+      secret,
+    });
     return { port: Number(address.split(':')[1]), publish: (note) => echo.onNote('lobby').notify(note) };
   },
   open: async ({ port, secret }) => createAppClient(await connect([`127.0.0.1:${port}`], { secret })).echo,
@@ -65,7 +70,9 @@ const grpc = {
     });
     const pair = { private_key: Buffer.from(key), cert_chain: Buffer.from(cert) };
     const port = await new Promise((resolve) =>
-      server.bindAsync('127.0.0.1:0', ServerCredentials.createSsl(null, [pair]), (_, bound) => resolve(bound)),
+      server.bindAsync('127.0.0.1:0', ServerCredentials.createSsl(null, [pair]), (_, bound) =>
+        resolve(bound),
+      ),
     );
     return { port };
   },
@@ -74,7 +81,9 @@ const grpc = {
     const client = new GrpcEcho(`127.0.0.1:${port}`, credentials.createSsl(Buffer.from(cert)), options);
     return {
       reflect: (note) =>
-        new Promise((resolve, reject) => client.reflect(note, (error, reply) => (error ? reject(error) : resolve(reply)))),
+        new Promise((resolve, reject) =>
+          client.reflect(note, (error, reply) => (error ? reject(error) : resolve(reply))),
+        ),
       repeat: (note, count) => client.repeat({ note, count }),
     };
   },
@@ -89,7 +98,10 @@ const connectRpc = {
     const options = { baseUrl: `https://127.0.0.1:${port}`, httpVersion: '2', nodeOptions: { ca: cert } };
     // By default, Connect compresses large responses, which would only slow it down here.
     const client = createClient(ConnectEcho, createConnectTransport({ ...options, acceptCompression: [] }));
-    return { reflect: (note) => client.reflect(note), repeat: (note, count) => client.repeat({ note, count }) };
+    return {
+      reflect: (note) => client.reflect(note),
+      repeat: (note, count) => client.repeat({ note, count }),
+    };
   },
 };
 
@@ -105,7 +117,10 @@ const ws = {
   },
   async subscribe({ cert, port }, _user, listener) {
     const socket = new WebSocket(`wss://127.0.0.1:${port}`, { ca: cert });
-    await once(socket.on('message', (message) => listener(unpack(message))), 'open');
+    await once(
+      socket.on('message', (message) => listener(unpack(message))),
+      'open',
+    );
   },
 };
 
@@ -121,4 +136,10 @@ const socketIo = {
   },
 };
 
-export const SYSTEMS = { Decoraft: decoraft, 'grpc-js': grpc, Connect: connectRpc, ws, 'Socket.IO': socketIo };
+export const SYSTEMS = {
+  Decoraft: decoraft,
+  'grpc-js': grpc,
+  Connect: connectRpc,
+  ws,
+  'Socket.IO': socketIo,
+};

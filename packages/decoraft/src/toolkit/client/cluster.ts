@@ -292,8 +292,9 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
     this.#users = new UserEpochs(clock, (user) => this.#createUserEpoch(user));
     this.#login = parts.login;
     if (parts.login) this.#followLogin(parts.login);
-    const refresh = () => this.#info(undefined, {});
-    this.#memberRefresher = new MemberRefresher({ clock, random, nodes: this.#nodes, refresh });
+    const refresh = (address?: string) => this.#info(address, {});
+    const hasSeenGroup = () => this.clusterId !== 0;
+    this.#memberRefresher = new MemberRefresher({ clock, random, nodes: this.#nodes, refresh, hasSeenGroup });
     this.#memberRefresher.start();
     this.#nodes.onSpread = () => {
       // The standbys are the members over which the calls of services rotate.

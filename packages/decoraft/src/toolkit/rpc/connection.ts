@@ -25,6 +25,12 @@ export interface Connection {
   /** Set if {@link send} reports when it has written a message, so that its buffer can be reused. */
   readonly buffers?: Pick<BufferPool, 'take' | 'prepareReturn'> | undefined;
   /**
+   * The socket below the connection. While it is corked, it gathers messages for one write.
+   *
+   * @internal
+   */
+  readonly socket?: { cork(): void; uncork(): void } | undefined;
+  /**
    * Takes ownership of the message: do not modify it afterwards. Never throws. Ignored after a close.
    *
    * @param onWritten Called at most once, when the transport no longer refers to the message.
@@ -253,7 +259,7 @@ export class FrameBatcher implements FrameSink {
   reserve(bytes: number): ByteWriter {
     const isFull = this.#batch && this.#batch.length + bytes > this.#messageBytes;
     if (isFull) {
-      this.#send();
+      this.send();
       this.#messageBytes = Math.min(this.#messageBytes * 2, this.#maxMessageBytes);
     }
     if (!this.#isScheduled) {
@@ -273,10 +279,11 @@ export class FrameBatcher implements FrameSink {
   flush(): void {
     this.#isScheduled = false;
     this.#messageBytes = Math.min(FIRST_MESSAGE_BYTES, this.#maxMessageBytes);
-    this.#send();
+    this.send();
   }
 
-  #send(): void {
+  /** Like {@link flush}, for a full batch: the turn continues. */
+  send(): void {
     const batch = this.#batch;
     if (!batch || this.#isClosed) return;
     this.#batch = undefined;

@@ -66,8 +66,11 @@ export class PartSender {
   }
 
   sendQueued(windowBytes = this.#windowBytes): void {
+    if (this.#queuedBytes === 0) return;
+    // Otherwise each part would be a system call, and would wake the receiver.
+    this.#connection.socket?.cork();
     for (let next = this.#queue.first; next; next = this.#queue.first) {
-      if (this.#connection.bufferedBytes > windowBytes) return;
+      if (this.#connection.bufferedBytes > windowBytes) break;
       if (needsParts(next.message)) {
         this.#sendPart(next);
       } else {
@@ -76,6 +79,7 @@ export class PartSender {
         this.#connection.send(next.message, next.onWritten);
       }
     }
+    this.#connection.socket?.uncork();
   }
 
   #sendPart(queued: QueuedMessage): void {

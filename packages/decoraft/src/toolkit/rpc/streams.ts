@@ -199,7 +199,7 @@ export class StreamSender {
 
   async #pump(iterator: AsyncIterator<Uint8Array>): Promise<void> {
     for (;;) {
-      await this.#whenReady();
+      if (this.#creditBytes <= 0 || this.#port.whenWritable()) await this.#whenReady();
       if (this.#isStopped) return;
       if (!(await this.#sendNext(iterator))) return;
     }

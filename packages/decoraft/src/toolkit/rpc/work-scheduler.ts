@@ -71,6 +71,9 @@ export function createNoTimeError(what: string, retryAfterMs = RETRY_AFTER_MS): 
 type Kind = string | number;
 type Work<Result> = () => Result | Promise<Result>;
 
+/** Identifies one call of `followMicrotasks`. */
+export type FollowedWork = object;
+
 const VISITORS = 'visitors';
 
 const resolveKind = (kind: Kind, source: unknown): Kind => (isVisitor(source) ? VISITORS : kind);
@@ -241,8 +244,8 @@ export class WorkScheduler {
    *
    * @param kind If the result is then still pending, it counts towards the `AwaitWindow` of this kind.
    */
-  followMicrotasks(result?: Promise<unknown>, kind?: Kind): void {
-    if (this.#startMs === undefined) return;
+  followMicrotasks(result?: Promise<unknown>, kind?: Kind): FollowedWork | undefined {
+    if (this.#startMs === undefined) return undefined;
     const end = (isPending: boolean): void => {
       if (this.#endFollowed !== end) return;
       this.#endFollowed = undefined;
@@ -253,12 +256,18 @@ export class WorkScheduler {
     this.#endFollowed = end;
     const settle = (): void => end(false);
     result?.then(settle, settle);
-    if (this.#awaitsMicrotasks) return;
+    if (this.#awaitsMicrotasks) return end;
     this.#awaitsMicrotasks = true;
     afterMicrotasks(() => {
       this.#awaitsMicrotasks = false;
       this.#endFollowed?.(true);
     });
+    return end;
+  }
+
+  /** Whether a result of {@link followMicrotasks} is still the running work, and its slice has time left. */
+  mayContinue(work: FollowedWork | undefined): boolean {
+    return work !== undefined && work === this.#endFollowed && this.hasTime;
   }
 
   /** Returns a function that reports whether a request that waits from now on must be refused. */

@@ -1,4 +1,5 @@
 import {
+  bindToAsyncContext,
   collectRevealedWith,
   contextVariable,
   DecoraftError,
@@ -221,7 +222,10 @@ function encodeStreamItems(
   return {
     [Symbol.asyncIterator]: () => {
       const { service } = procedure;
-      const opened = Promise.resolve(items).then((iterable) => getIterator(procedure, iterable));
+      let iterator: AsyncIterator<unknown> | undefined;
+      const opened = Promise.resolve(items).then((iterable) => (iterator = getIterator(procedure, iterable)));
+      // Setting the context anew for each item would cost more than encoding it.
+      const requestItem = runInCall(service, context, () => bindToAsyncContext(() => iterator!.next()));
       // The first `next` reports a failure, but it may wait long for credit or a writable socket.
       opened.catch(() => undefined);
       let pending: Promise<IteratorResult<unknown>> | undefined;
@@ -229,8 +233,8 @@ function encodeStreamItems(
         async next() {
           let result: IteratorResult<unknown>;
           try {
-            const iterator = await opened;
-            pending = runInCall(service, context, () => iterator.next());
+            if (!iterator) await opened;
+            pending = requestItem();
             result = await pending;
           } catch (thrown) {
             rethrow(procedure, maskError(thrown, args, context));
@@ -239,9 +243,9 @@ function encodeStreamItems(
           return { done: false, value: encodeResult(procedure, result.value) };
         },
         async return() {
-          const iterator = await opened;
+          const own = await opened;
           // An iterator without `return` cannot be stopped, so it works until it has produced its item.
-          await runInCall(service, context, () => (iterator.return ? iterator.return() : pending));
+          await runInCall(service, context, () => (own.return ? own.return() : pending));
           return { done: true, value: undefined };
         },
       };

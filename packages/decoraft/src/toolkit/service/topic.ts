@@ -16,7 +16,7 @@ const BATCH_BYTES = 65_536;
 /** A subscriber that lacks more bytes than this is dropped, however recent the events are. */
 const MAX_BEHIND_BYTES = 16 << 20;
 /** Subscribers are woken in groups, so that the scheduler can interrupt the work for a large topic. */
-const WAKE_COUNT = 64;
+const WAKE_COUNT = 16;
 /** The kind of work for the scheduler. */
 const DELIVERY = 'events of services';
 

@@ -523,8 +523,10 @@ export interface MemberRefresherOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly nodes: NodeRouter;
-  /** Fetches the members from a connected node. */
-  readonly refresh: () => Promise<unknown>;
+  /** Fetches the members from this node, or from any connected one. */
+  readonly refresh: (address?: string) => Promise<unknown>;
+  /** Whether any node has responded for the group. */
+  readonly hasSeenGroup: () => boolean;
 }
 
 /**
@@ -537,6 +539,8 @@ export class MemberRefresher {
   #isStopped = false;
   /** The monotonic time of the last refresh, unless the members may have changed since. */
   #refreshedMs = -Infinity;
+  /** The connections to servers that do not host the group, such as plain servers. */
+  readonly #withoutGroup = new WeakSet<Channel>();
 
   constructor(options: MemberRefresherOptions) {
     this.#options = options;
@@ -563,13 +567,27 @@ export class MemberRefresher {
     this.#refreshedMs = -Infinity;
   }
 
+  /** Queries each connected server, but one without the group only once: its clients would otherwise poll for ever. */
+  async #findGroup(): Promise<void> {
+    const { nodes, refresh } = this.#options;
+    const attempts = nodes.connectedAddresses.map(async (address) => {
+      const { channel } = nodes.findConnected(address)!;
+      if (this.#withoutGroup.has(channel)) return;
+      await refresh(address).catch((thrown: unknown) => {
+        if (!hasCode(thrown, 'Unimplemented')) throw thrown;
+        this.#withoutGroup.add(channel);
+      });
+    });
+    await Promise.all(attempts);
+  }
+
   async #maybeRefresh(): Promise<void> {
-    const { clock, nodes, refresh } = this.#options;
+    const { clock, hasSeenGroup, nodes, refresh } = this.#options;
     if (!nodes.isConnected) return;
     const nowMs = clock.monotonicMs();
     if (nodes.hasPulses && nowMs - this.#refreshedMs < REFRESH_WITH_PULSES_MS)
       return nodes.reconnectStandbys();
     this.#refreshedMs = nowMs;
-    await refresh();
+    await (hasSeenGroup() ? refresh() : this.#findGroup());
   }
 }

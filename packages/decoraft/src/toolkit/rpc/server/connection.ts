@@ -123,6 +123,8 @@ export class ResponseWriter {
       throw new DecoraftError('Overloaded', message);
     }
     writePayload(this.#sink, kind, requestId, payload);
+    // No further frame fits into that message. Sending it now lets the next connection reuse its buffers.
+    if (payload.length > SMALL_RESULT_BYTES) this.#sink.send();
   }
 
   /** Counts a payload towards the quota of the user that has requested it. */

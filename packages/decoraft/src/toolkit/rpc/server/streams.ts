@@ -8,13 +8,15 @@ import {
 import type { RequestFrame } from '../frames.js';
 import type { Method } from '../service.js';
 import { ITEM_OVERHEAD_BYTES, StreamReceiver, StreamSender } from '../streams.js';
-import type { WorkScheduler } from '../work-scheduler.js';
+import type { FollowedWork, WorkScheduler } from '../work-scheduler.js';
 import type { ResponseWriter } from './connection.js';
 import type { ConnectionLimiter, IncomingCall } from './dispatcher.js';
 import type { ServiceLimiter, StreamCounts } from './service-registry.js';
 
 /** The kind of work for the scheduler. */
 const STREAM_ITEMS = 'items of streams';
+/** A turn costs more than a small item. With more items, the other streams of a connection would wait noticeably. */
+const ITEMS_PER_TURN = 64;
 const END: IteratorResult<Uint8Array> = { done: true, value: undefined };
 
 /** Connects the items of a caller to their connection. */
@@ -233,17 +235,26 @@ function produceInTurns(
 ): AsyncIterableIterator<Uint8Array> {
   const iterator = items[Symbol.asyncIterator]();
   const runInContext = captureContext();
-  const produce = () => {
-    if (!isPending()) return END;
-    const result = Promise.resolve(runInContext(() => iterator.next()));
-    scheduler.followMicrotasks(result);
+  let turn: FollowedWork | undefined;
+  let itemCount = 0;
+  const produce = (): Promise<IteratorResult<Uint8Array>> => {
+    itemCount += 1;
+    return Promise.resolve(isPending() ? runInContext(() => iterator.next()) : END);
+  };
+  const beginTurn = (): Promise<IteratorResult<Uint8Array>> => {
+    itemCount = 0;
+    const result = produce();
+    turn = scheduler.followMicrotasks();
     return result;
   };
   return {
     [Symbol.asyncIterator]() {
       return this;
     },
-    next: () => Promise.resolve(scheduler.run(STREAM_ITEMS, getSource(open), produce)),
+    next: () =>
+      itemCount < ITEMS_PER_TURN && scheduler.mayContinue(turn)
+        ? produce()
+        : Promise.resolve(scheduler.run(STREAM_ITEMS, getSource(open), beginTurn)),
     return: async () => iterator.return?.() ?? END,
   };
 }

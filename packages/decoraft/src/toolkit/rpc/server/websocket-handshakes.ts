@@ -143,7 +143,7 @@ export class Handshakes {
         if (input) input.onHeld = (bytes) => events.receiving?.(bytes);
         return events;
       };
-      adopt(webSocket, getRemoteAddress(request), accept, this.#options);
+      adopt(webSocket, socket, getRemoteAddress(request), accept, this.#options);
       const firstMessage = request.headers[FIRST_MESSAGE_HEADER];
       if (typeof firstMessage === 'string')
         webSocket.emit('message', Buffer.from(firstMessage, 'base64'), true);
@@ -176,6 +176,7 @@ export function rejectUpgrade(socket: Duplex, status: number, message: string): 
 /** Passes a WebSocket's events on. Errors close this connection and affect nothing else. */
 function adopt(
   webSocket: WebSocket,
+  socket: Duplex,
   remoteAddress: string,
   accept: Accept,
   { logger, refusals }: HandshakeOptions,
@@ -188,7 +189,7 @@ function adopt(
   // After an error, `ws` closes the connection itself with the appropriate code.
   webSocket.on('error', (error) => refusals && logRefusal(refusals, error.message, remoteAddress));
   try {
-    events = accept(new AcceptedWebSocket(webSocket, remoteAddress, () => events.drained()));
+    events = accept(new AcceptedWebSocket(webSocket, socket, remoteAddress, () => events.drained()));
   } catch (thrown) {
     return fail(thrown);
   }
@@ -206,12 +207,14 @@ function adopt(
 
 class AcceptedWebSocket implements AcceptedConnection {
   readonly buffers = buffers;
+  readonly socket: Duplex;
   readonly remoteAddress: string;
   readonly #webSocket: WebSocket;
   readonly #onDrained: () => void;
 
-  constructor(webSocket: WebSocket, remoteAddress: string, onDrained: () => void) {
+  constructor(webSocket: WebSocket, socket: Duplex, remoteAddress: string, onDrained: () => void) {
     this.#webSocket = webSocket;
+    this.socket = socket;
     this.remoteAddress = remoteAddress;
     this.#onDrained = onDrained;
   }

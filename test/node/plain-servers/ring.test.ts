@@ -1,0 +1,59 @@
+/** `ring.node(key)` leads to the server of a key. */
+import { Member } from 'decoraft/membership';
+import { ShardRing } from 'decoraft/sharding';
+import { expect, it, onTestFinished } from 'vitest';
+import { VirtualCluster } from '../../support/virtual-cluster.js';
+import { createAppClient } from './generated/client.js';
+import { auth, getCode, serveRooms } from './support.js';
+
+async function start(members: 'joined' | 'online') {
+  const world = new VirtualCluster();
+  onTestFinished(() => world.close());
+  const address = world.address('a');
+  await world.startNode('a', { peers: { a: address }, membership: true, auth });
+  const cluster = await world.connect({ token: 'backend' }, [address]);
+  const ring = await world.during(ShardRing.open(cluster, { group: 'shards', members }));
+  const join = async (id: string, at = `${id}:1`) => {
+    const served = await serveRooms(world, at);
+    const member = await world.during(Member.join(cluster, { id, address: at, groups: ['shards'] }));
+    await world.pass(100);
+    return { ...served, member };
+  };
+  return { world, ring, join };
+}
+
+it('calls and subscriptions follow the owner of their key, and others stay', async () => {
+  const { join, ring, world } = await start('online');
+  const keys = Array.from({ length: 12 }, (_, at) => `room-${at}`);
+  const getRooms = (key: string) => createAppClient(ring.node(key)).rooms;
+  await expect(getRooms('a').move('a', 1)).rejects.toThrow('the ring of group shards has no member');
+  expect(await getCode(getRooms('a').onMoved('a').ready)).toBe('Unavailable');
+  const first = await join('first');
+  const seen = new Map(keys.map((key) => [key, [] as unknown[]]));
+  for (const key of keys) {
+    const stop = await world.during(getRooms(key).onMoved(key, ({ x }) => seen.get(key)!.push(x)));
+    stop.onGap(() => seen.get(key)!.push('gap'));
+  }
+  const second = await join('second');
+  const moved = keys.filter((key) => ring.node(key).address === 'second:1');
+  expect([first.countStreams(), second.countStreams()]).toEqual([12 - moved.length, moved.length]);
+  for (const key of keys) await world.during(getRooms(key).move(key, 1));
+  await world.pass(20);
+  expect(moved.length).toBeGreaterThan(0);
+  expect([...seen.values()]).toEqual(keys.map((key) => (moved.includes(key) ? ['gap', 1] : [1])));
+
+  await world.during(Promise.all([first.member.close(), second.member.close()]));
+  await world.pass(3_000);
+  const third = await join('third');
+  await world.until('all have subscribed again', () => third.countStreams() === 12);
+});
+
+it('a subscription follows a member that returns at another address', async () => {
+  const { join, ring, world } = await start('joined');
+  const before = await join('only', 'old:1');
+  const stop = await world.during(createAppClient(ring.node('a')).rooms.onMoved('a', () => undefined));
+  stop.onGap(() => undefined);
+  await world.during(before.member.close());
+  const after = await join('only', 'new:1');
+  expect([before.countStreams(), after.countStreams()]).toEqual([0, 1]);
+});
