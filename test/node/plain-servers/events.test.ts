@@ -34,7 +34,8 @@ describe('delivery', () => {
     rooms.onMoved('a').notify(value);
     expect(read).not.toHaveBeenCalled();
     const seen: number[] = [];
-    const subscribe = async (user: number) => world.during((await open(`${user}`)).onMoved('a', ({ x }) => seen.push(x)));
+    const subscribe = async (user: number) =>
+      world.during((await open(`${user}`)).onMoved('a', ({ x }) => seen.push(x)));
     await subscribe(0);
     rooms.onMoved('a').notify(value);
     const readsForOne = read.mock.calls.length;
@@ -75,7 +76,9 @@ describe('delivery', () => {
     const { countStreams, open, rooms, world } = await startRooms();
     const ada = await open('ada');
     const seen: number[] = [];
-    const hooks = range(2).map(() => renderHook(() => useEvent(ada.onMoved, 'a', ({ x }) => seen.push(x)), {}));
+    const hooks = range(2).map(() =>
+      renderHook(() => useEvent(ada.onMoved, 'a', ({ x }) => seen.push(x)), {}),
+    );
     await world.pass(50);
     rooms.onMoved('a').notify(move(4));
     await world.pass(20);
@@ -88,7 +91,9 @@ describe('delivery', () => {
 
 describe('the end of a subscription', () => {
   it('leaves nothing behind, so a user can subscribe any number of times', async () => {
-    const { countStreams, open, rooms, server, world } = await startRooms({ quotas: { calls: 2, subscriptions: 3 } });
+    const { countStreams, open, rooms, server, world } = await startRooms({
+      quotas: { calls: 2, subscriptions: 3 },
+    });
     const ada = await open('ada');
     const cycle = async () => {
       for (const room of range(600)) await (await ada.onGuarded(`${room}`, () => undefined))();
@@ -96,7 +101,9 @@ describe('the end of a subscription', () => {
     await world.during(cycle());
     await world.pass(20);
     const account = server.getAccount({ id: 'ada', roles: [] })!;
-    const held = (['calls', 'serviceSubscriptions', 'keptBytes'] as const).map((name) => account.getHeld(name));
+    const held = (['calls', 'serviceSubscriptions', 'keptBytes'] as const).map((name) =>
+      account.getHeld(name),
+    );
     expect([countStreams(), rooms.present.size, ...held]).toEqual([0, 0, 0, 0, 0]);
   });
 
@@ -143,7 +150,9 @@ describe('the end of a subscription', () => {
     await world.pass(1_000);
     expect(stop.status.kind).toBe('live');
     rooms.decide = () => new Promise(() => undefined);
-    await expect(world.during(ada.onGuarded('a').ready)).rejects.toThrow('no server confirmed it within 100 ms');
+    await expect(world.during(ada.onGuarded('a').ready)).rejects.toThrow(
+      'no server confirmed it within 100 ms',
+    );
     leave.abort();
     await world.pass(20);
     // The check that hangs still counts.
@@ -179,7 +188,9 @@ describe('a slow subscriber', () => {
     const { open, rooms, world } = await startRooms();
     const { freeze, thaw, transport } = createFreezer(world.network);
     const seen: unknown[] = [];
-    const stop = await world.during((await open('backend', { transport })).onMoved('a', ({ x }) => seen.push(x)));
+    const stop = await world.during(
+      (await open('backend', { transport })).onMoved('a', ({ x }) => seen.push(x)),
+    );
     stop.onGap(({ code }) => seen.push(code));
     freeze();
     for (const x of range(100)) rooms.onMoved('a').notify(move(x));
@@ -207,7 +218,11 @@ describe('a slow subscriber', () => {
   it('is not mistaken for a clock that drifts', async () => {
     const { open, rooms, world } = await startRooms();
     const { clock } = world;
-    const fast = { now: () => clock.now(), after: clock.after.bind(clock), monotonicMs: () => clock.monotonicMs() * 1.0009 };
+    const fast = {
+      now: () => clock.now(),
+      after: clock.after.bind(clock),
+      monotonicMs: () => clock.monotonicMs() * 1.0009,
+    };
     const seen: number[] = [];
     await world.during((await open('backend', { clock: fast })).onMoved('a', ({ x }) => seen.push(x)));
     await world.pass(3_000_000, 4_000);
@@ -220,7 +235,10 @@ describe('a slow subscriber', () => {
 describe('permissions', () => {
   it('close an event without roles to users, as they do a method', async () => {
     const { open, world } = await startRooms();
-    const codes = [getCode((await open('ada')).onClosed().ready), getCode((await open('backend')).onClosed().ready)];
+    const codes = [
+      getCode((await open('ada')).onClosed().ready),
+      getCode((await open('backend')).onClosed().ready),
+    ];
     expect(await world.during(Promise.all(codes))).toEqual(['PermissionDenied', 'ok']);
   });
 
@@ -257,7 +275,9 @@ describe('permissions', () => {
     const { open, world } = await startRooms({ quotas: { calls: 2, subscriptions: 5 } });
     const ada = await open('ada');
     for (const room of range(5)) await world.during(ada.onMoved(`${room}`).ready);
-    await expect(world.during(ada.onMoved('a').ready)).rejects.toMatchObject({ data: { quota: 'serviceSubscriptions' } });
+    await expect(world.during(ada.onMoved('a').ready)).rejects.toMatchObject({
+      data: { quota: 'serviceSubscriptions' },
+    });
     expect(await world.during(ada.move('a', 1))).toBe('ada');
   });
 
@@ -269,7 +289,10 @@ describe('permissions', () => {
 });
 
 it('testServices runs a service with its context, roles and events', async () => {
-  await using cluster = await testServices({ rooms: () => new Rooms() }, { roles: { 'rooms.wait': ['staff'] } });
+  await using cluster = await testServices(
+    { rooms: () => new Rooms() },
+    { roles: { 'rooms.wait': ['staff'] } },
+  );
   const { rooms } = createAppClient(cluster, { actAs: { id: 'ada' } });
   const moves = rooms.onMoved('a');
   await moves.ready;

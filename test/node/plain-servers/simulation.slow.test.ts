@@ -17,7 +17,9 @@ function describeStore(acknowledgesEarly: boolean): SimulationOptions {
   const observers = new Map<string, Observer>();
   const acknowledged: string[] = [];
   const serve = async (cluster: Cluster, id: string) => {
-    const backup = createAppClient(cluster.node(`${IDS.find((other) => other !== id)}:1`), { timeoutMs: 500 }).replica;
+    const backup = createAppClient(cluster.node(`${IDS.find((other) => other !== id)}:1`), {
+      timeoutMs: 500,
+    }).replica;
     const replica = new Replica();
     replica.disk = disks.get(id)!;
     replica.replicate = async (key, value) => {
@@ -83,9 +85,18 @@ it.each([
       if (round === 0) {
         spawn(async () => {
           startCount += 1;
-          await startNode({ machines: false, services: { rooms: new Rooms() }, listen: 'rooms:1', secret: 'unused' });
+          await startNode({
+            machines: false,
+            services: { rooms: new Rooms() },
+            listen: 'rooms:1',
+            secret: 'unused',
+          });
         });
-        while (!(await record('subscribe', async () => (await rooms.onMoved('a', ({ x }) => (lastSeen = x))).onGap(() => 0))))
+        while (
+          !(await record('subscribe', async () =>
+            (await rooms.onMoved('a', ({ x }) => (lastSeen = x))).onGap(() => 0),
+          ))
+        )
           await sleep(100);
       }
       expect([undefined, 'ada']).toContain(await record('move', () => rooms.move('a', round)));
@@ -101,10 +112,15 @@ it.each([
 });
 
 it('a simulation refuses the servers that it cannot run', async () => {
-  const runWith = (workload: SimulationOptions['workload']) => simulate({ ...BASE, faults: 'none', workload });
-  await expect(runWith(async () => void (await startNode({ machines: false })))).rejects.toThrow('start it with `spawn`');
-  await expect(runWith(async ({ spawn }) => void spawn(() => startNode({ machines: {} })))).rejects.toThrow('pass machines: false');
-  await expect(runWith(async ({ spawn }) => void spawn(() => startNode({ machines: false, listen: 'a:1' })))).rejects.toThrow(
-    'another simulated server listens on a:1',
+  const runWith = (workload: SimulationOptions['workload']) =>
+    simulate({ ...BASE, faults: 'none', workload });
+  await expect(runWith(async () => void (await startNode({ machines: false })))).rejects.toThrow(
+    'start it with `spawn`',
   );
+  await expect(runWith(async ({ spawn }) => void spawn(() => startNode({ machines: {} })))).rejects.toThrow(
+    'pass machines: false',
+  );
+  await expect(
+    runWith(async ({ spawn }) => void spawn(() => startNode({ machines: false, listen: 'a:1' }))),
+  ).rejects.toThrow('another simulated server listens on a:1');
 });

@@ -32,8 +32,15 @@ function decoraft(line: string) {
   const lines: string[] = [];
   const interrupted = Promise.withResolvers<void>();
   const print = (text: string) => void lines.push(text);
-  const terminal = { cwd: import.meta.dirname, print, printError: print, untilInterrupted: () => interrupted.promise };
-  const finished = run(line.split(' '), { ...terminal, printOver: undefined }).then((code) => [code, ...lines].join('\n'));
+  const terminal = {
+    cwd: import.meta.dirname,
+    print,
+    printError: print,
+    untilInterrupted: () => interrupted.promise,
+  };
+  const finished = run(line.split(' '), { ...terminal, printOver: undefined }).then((code) =>
+    [code, ...lines].join('\n'),
+  );
   return Object.assign(finished, { lines, interrupt: interrupted.resolve });
 }
 
@@ -41,7 +48,14 @@ it('serves with the secret of its environment, and a connection to a node reache
   vi.stubEnv('DECORAFT_SECRET', secret);
   const { server } = await start();
   const peers = await freePeers(['a']);
-  await using node = await startNode({ ...COMMON, listen: peers['a']!, id: 'a', peers, dataDir: ':memory:', machines: {} });
+  await using node = await startNode({
+    ...COMMON,
+    listen: peers['a']!,
+    id: 'a',
+    peers,
+    dataDir: ':memory:',
+    machines: {},
+  });
   await using cluster = await connect([node.address], { token: await createToken({ secret, id: 'ada' }) });
   expect(await createAppClient(cluster.node(server.address)).rooms.move('a', 1)).toBe('ada');
   expect(await getCode(connect([server.address]))).toBe('Unauthenticated');
@@ -51,18 +65,25 @@ it('serves with the secret of its environment, and a connection to a node reache
 it.each(['peers', 'join', 'dataDir', 'backup', 'membership', 'groups', 'placement', 'id'])(
   'refuses the option %s',
   async (name) => {
-    await expect(start({ [name]: {} })).rejects.toThrow(`no Raft group and no data, but the option ${name} is set`);
+    await expect(start({ [name]: {} })).rejects.toThrow(
+      `no Raft group and no data, but the option ${name} is set`,
+    );
   },
 );
 
-it.each(['DECORAFT_PEERS', 'DECORAFT_DATA', 'DECORAFT_BACKUP', 'DECORAFT_BACKUP_KEY'])('refuses %s', async (name) => {
-  vi.stubEnv(name, 'x');
-  await expect(start()).rejects.toThrow(`but the variable ${name} is set`);
-});
+it.each(['DECORAFT_PEERS', 'DECORAFT_DATA', 'DECORAFT_BACKUP', 'DECORAFT_BACKUP_KEY'])(
+  'refuses %s',
+  async (name) => {
+    vi.stubEnv(name, 'x');
+    await expect(start()).rejects.toThrow(`but the variable ${name} is set`);
+  },
+);
 
 it('refuses what a node refuses', async () => {
   await expect(startNode({ ...COMMON, services: {} } as never)).rejects.toThrow('machines must be');
-  await expect(start({ listen: '0.0.0.0:0', advertise: 'host:1' })).rejects.toThrow('needs TLS and authentication');
+  await expect(start({ listen: '0.0.0.0:0', advertise: 'host:1' })).rejects.toThrow(
+    'needs TLS and authentication',
+  );
   await expect(start({ lisen: 'x' })).rejects.toThrow('unknown option lisen');
   await expect(start({ listen: (await start()).server.address })).rejects.toThrow('cannot listen on');
   vi.stubEnv('NODE_ENV', 'production');
@@ -82,7 +103,11 @@ it('has probes, and metrics of its streams', async () => {
   const metrics = await get('/metrics');
   const read = (name: string, method: string, more = '') =>
     new RegExp(`^decoraft_${name}\\{.*rpc_method="rooms/${method}"${more}\\} (\\d+)`, 'm').exec(metrics)?.[1];
-  expect([read('streams_open', 'onMoved'), read('streams_open', 'count'), read('streams_total', 'count')]).toEqual(['1', '0', '1']);
+  expect([
+    read('streams_open', 'onMoved'),
+    read('streams_open', 'count'),
+    read('streams_total', 'count'),
+  ]).toEqual(['1', '0', '1']);
   expect(read('stream_items_total', 'count', ',direction="sent"')).toBe('3');
   expect(read('stream_items_total', 'sum', ',direction="received"')).toBe('3');
   expect(metrics).not.toMatch(/^decoraft_(failure_tolerance|problems)/m);
@@ -130,28 +155,42 @@ it('serves methods and events over HTTP', async () => {
 it('decoraft status checks plain servers', async () => {
   const [one, two] = [await start(), await start()];
   const addresses = `--addresses ${one.server.address},${two.server.address}`;
-  expect(await decoraft(`status ${addresses}`)).toMatch(/^0\n.*\n.* serving +rooms, plain\n.* serving .*\n\nHealthy/);
+  expect(await decoraft(`status ${addresses}`)).toMatch(
+    /^0\n.*\n.* serving +rooms, plain\n.* serving .*\n\nHealthy/,
+  );
   two.server.health!.set('', 'not-serving');
-  expect(await decoraft(`status ${addresses}`)).toMatch(/^0\n[^]*\[not-serving\]\nNeeds attention: 1 problem/);
+  expect(await decoraft(`status ${addresses}`)).toMatch(
+    /^0\n[^]*\[not-serving\]\nNeeds attention: 1 problem/,
+  );
   await two.server.close();
   const [code, json] = (await decoraft(`status --json ${addresses}`)).split('\n');
-  expect([code, JSON.parse(json!)]).toMatchObject(['1', { healthy: false, servers: [{}, { state: 'unreachable' }] }]);
+  expect([code, JSON.parse(json!)]).toMatchObject([
+    '1',
+    { healthy: false, servers: [{}, { state: 'unreachable' }] },
+  ]);
 
   await using node = await startNode({ ...COMMON, id: 'a', dataDir: ':memory:', machines: {} });
-  expect(await decoraft(`status --addresses ${node.address},${one.server.address}`)).toContain('check the nodes separately');
+  expect(await decoraft(`status --addresses ${node.address},${one.server.address}`)).toContain(
+    'check the nodes separately',
+  );
 });
 
 it('decoraft call reaches methods, streams, events and functions', async () => {
   const { rooms, server } = await start();
-  const call = (words: string) => decoraft(`call ${words} --addresses 127.0.0.1:1,${server.address}`.replace('  ', ' '));
+  const call = (words: string) =>
+    decoraft(`call ${words} --addresses 127.0.0.1:1,${server.address}`.replace('  ', ' '));
   expect(await call('rooms.move a 1')).toBe('0\ndecoraft:anonymous');
   expect(await call('rooms.count 2')).toBe('0\n1\n2');
   expect(await call('plain.add 1 2')).toBe('0\n3');
   expect(await call('decoraft.health.check')).toBe('0\nserving');
   expect(await call('')).toContain('rooms.onMoved(room: string): Move  (an event)\n');
-  expect(await call('rooms.move a x')).toMatch(/^2\n.*rooms.move.*\n {2}rooms.move\(room: string, x: number\)/);
+  expect(await call('rooms.move a x')).toMatch(
+    /^2\n.*rooms.move.*\n {2}rooms.move\(room: string, x: number\)/,
+  );
   expect(await call('halls.move')).toContain('there is no @cmd or @rpc halls.move; choose one of:\n  rooms.');
-  expect(await decoraft(`get rooms.move --addresses ${server.address}`)).toContain('run `decoraft call rooms.move`');
+  expect(await decoraft(`get rooms.move --addresses ${server.address}`)).toContain(
+    'run `decoraft call rooms.move`',
+  );
 
   const watching = call('rooms.onClosed');
   await expect.poll(() => watching.lines).toEqual(['Watching rooms.onClosed. Stop with Ctrl+C.']);

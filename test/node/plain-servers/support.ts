@@ -13,12 +13,21 @@ export const auth = ({ token = '' }) => ({ id: token, roles: ROLES[token] ?? [] 
 /** A server with `Rooms` in the network of a virtual cluster. A token is the ID of its user. */
 export async function serveRooms(world: VirtualCluster, address: string, options = {}) {
   const { clock, network: listener } = world;
-  const server = new RpcServer({ address, auth, clock, listener, logger: noopLogger, variables: {}, ...options });
+  const server = new RpcServer({
+    address,
+    auth,
+    clock,
+    listener,
+    logger: noopLogger,
+    variables: {},
+    ...options,
+  });
   const rooms = new Rooms();
   server.register('rooms', rooms);
   await server.listen();
   onTestFinished(() => world.during(server.close()));
-  const countStreams = () => [...server.statistics().streams.values()].reduce((sum, { open }) => sum + open, 0);
+  const countStreams = () =>
+    [...server.statistics().streams.values()].reduce((sum, { open }) => sum + open, 0);
   return { rooms, server, countStreams };
 }
 
@@ -40,7 +49,10 @@ export function createFreezer(network: Dialer) {
     dial: (address, events, options) =>
       network.dial(
         address,
-        { ...events, message: (message) => (held ? held.push(() => events.message(message)) : events.message(message)) },
+        {
+          ...events,
+          message: (message) => (held ? held.push(() => events.message(message)) : events.message(message)),
+        },
         options,
       ),
   };
@@ -52,4 +64,8 @@ export function createFreezer(network: Dialer) {
   return { transport, freeze: () => void (held = []), thaw };
 }
 
-export const getCode = (work: Promise<unknown>) => work.then(() => 'ok', ({ code }: { code: string }) => code);
+export const getCode = (work: Promise<unknown>) =>
+  work.then(
+    () => 'ok',
+    ({ code }: { code: string }) => code,
+  );

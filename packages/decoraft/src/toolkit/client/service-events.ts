@@ -75,7 +75,8 @@ export class EventFeed implements SubscriptionFeed {
     const confirm = async (): Promise<AsyncIterable<EventBatch>> => {
       const batches = await open(ended.signal);
       const first = await batches[Symbol.asyncIterator]().next();
-      if (!first.done) this.#measure(first.value);
+      if (first.done) throw new DecoraftError('Unavailable', `${what}: the server has ended the stream`);
+      this.#measure(first.value);
       return batches;
     };
     const createTimeoutError = (): DecoraftError =>

@@ -24,7 +24,7 @@ export class ServiceEvent {
     this.topics.get(canonicalKey(parameters))?.publish(encode());
   }
 
-  /** @param admit Runs the service's check. Only `true` admits the caller. */
+  /** @param admit Runs the service's check. Only `true` or `{ until }` admits the caller. */
   subscribe(
     parameters: readonly unknown[],
     context: CallContext,
@@ -66,7 +66,7 @@ class SubscriptionStream implements AsyncIterator<Uint8Array, undefined>, Subscr
 
   /** Waits for a running check, so that it counts towards the quota `calls` until it ends. */
   async return(): Promise<Item> {
-    this.#context.abort(createRefusal('Cancelled', `the subscription to ${this.#event.where} has ended`));
+    this.#cancel('has ended');
     await this.#opening?.catch(() => undefined);
     return END;
   }
@@ -91,7 +91,12 @@ class SubscriptionStream implements AsyncIterator<Uint8Array, undefined>, Subscr
     const { pass, principal, server, signal } = this.#context;
     pass.account?.acquire('serviceSubscriptions');
     onAbort(signal, () => this.#end());
-    if ((await this.#admit()) !== true) {
+    const verdict = await this.#admit();
+    const until: unknown = (verdict as { until?: unknown } | undefined)?.until;
+    if (until instanceof AbortSignal) {
+      const stopListening = onAbort(until, () => this.#cancel('was withdrawn'));
+      onAbort(signal, stopListening);
+    } else if (verdict !== true) {
       const message = `${JSON.stringify(principal.id)} may not subscribe to ${where} with these parameters: its admit() refused it`;
       throw createRefusal('PermissionDenied', message);
     }
@@ -102,10 +107,14 @@ class SubscriptionStream implements AsyncIterator<Uint8Array, undefined>, Subscr
     return { done: false, value: this.#topic.add(this) };
   }
 
-  /** Aborts the signal, on which `admit` may have registered its cleanup. */
   #refuse(thrown: unknown): never {
-    this.#context.abort(createRefusal('Cancelled', `the subscription to ${this.#event.where} was refused`));
+    this.#cancel('was refused');
     throw thrown;
+  }
+
+  /** Aborts the signal, on which `admit` may have registered its cleanup. */
+  #cancel(outcome: string): void {
+    this.#context.abort(createRefusal('Cancelled', `the subscription to ${this.#event.where} ${outcome}`));
   }
 
   #end(): void {

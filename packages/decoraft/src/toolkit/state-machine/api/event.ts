@@ -33,26 +33,28 @@ export type EventValue<Machine, Name extends keyof Machine> =
 /** Receives the notifications of an event. */
 export type Emit = (parameters: readonly unknown[], value: unknown) => void;
 
+type Verdict = boolean | { readonly until: AbortSignal };
+
 /** Options of {@link event}. Only the events of a service take them. */
 export interface EventOptions<Parameters extends readonly unknown[]> {
   /**
-   * Decides on each subscription by its parameters, after the roles have matched. Any result but `true` refuses it
-   * with `PermissionDenied`, also for a caller with the secret. An error fails it like the call of a method.
+   * Decides on each subscription by its parameters, after the roles have matched. `true` admits it, and `{ until }`
+   * admits it until that signal aborts. Any other result refuses it with `PermissionDenied`, also for a caller with
+   * the secret. An error fails it like the call of a method.
    *
    * The function runs once, as a call of the service. So `this.context.principal` is the subscriber, and
    * `this.context.signal` aborts when the subscription ends, for any reason.
    */
-  readonly admit?: (...parameters: Parameters) => boolean | Promise<boolean>;
+  readonly admit?: (...parameters: Parameters) => Verdict | Promise<Verdict>;
 }
 
 const BIND = Symbol('decoraft.event.bind');
+const OPTIONS = Symbol('decoraft.event.options');
 
 interface Bindable {
   [BIND]: (emit: Emit) => void;
+  [OPTIONS]?: EventOptions<never>;
 }
-
-/** Only has the events that were given options. */
-const optionsByEvent = new WeakMap<object, EventOptions<never>>();
 
 /**
  * Declares an event. Subscribers receive the values of notifications with equal parameters; the return type
@@ -76,7 +78,7 @@ export function event<Signature extends (...parameters: never[]) => unknown>(
   };
   // Not enumerable: events are not part of the machine's state.
   Object.defineProperty(source, BIND, { value: bind });
-  if (options) optionsByEvent.set(source, options);
+  if (options) Object.defineProperty(source, OPTIONS, { value: options });
   return source;
 }
 
@@ -92,7 +94,7 @@ export function isEvent(value: unknown): boolean {
 }
 
 export function getEventOptions(source: unknown): EventOptions<never> | undefined {
-  return optionsByEvent.get(source as object);
+  return (source as Bindable)[OPTIONS];
 }
 
 /** Connects an event to the receiver of its notifications. */

@@ -23,7 +23,7 @@ type ReflectedName = { kind: "service" | "machine"; name: string; id: number; gr
 type ReflectedService = { kind: "service"; name: string; id: number; className?: string;
   methods: ReflectedMethod[]; types: Record<string, Schema> }
 type ReflectedSignature = { parameters: ParameterSchema[]; rest?: ParameterSchema; source?: SourceSchema;
-  result: Schema }
+  isEvent?: true; result: Schema }
 type Schema = { kind: "void" | "null" | "boolean" | "number" | "bigint" | "string" | "date" | "bytes" |
   "secret" } | { kind: "unknown" } | { kind: "literal"; value: string | number | boolean | bigint } |
   TemplateSchema | { kind: "array"; element: Schema } | TupleSchema | { kind: "record"; value: Schema } |
