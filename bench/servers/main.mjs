@@ -101,8 +101,9 @@ async function measureEvents({ client, server }, { burst, bytes, turns }) {
   return ((await server.run('readCpuMs')) - startMs) / (burst * turns);
 }
 
+const open = (client, target) => client.run('open', target);
+
 if (new RegExp(only).test('calls') || new RegExp(only).test('streams')) {
-  const open = (client, target) => client.run('open', target);
   await withSystems(['Decoraft', 'grpc-js', 'Connect'], open, async (systems) => {
     await compareRates(systems, 'Unary calls per second', 'call');
     await compareRates(systems, 'Items of streams per second', 'stream');

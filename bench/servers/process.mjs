@@ -50,8 +50,7 @@ const functions = {
     }, options);
   },
   async subscribe({ count, ...target }) {
-    const listener = () => ++receivedCount === awaited?.count && awaited.resolve();
-    for (let user = 0; user < count; user++) await system.subscribe(target, `user-${user}`, listener);
+    for (let user = 0; user < count; user++) await system.subscribe(target, `user-${user}`, countEvent);
   },
   publish({ burst, bytes }) {
     for (let count = 0; count < burst; count++) server.publish(createNote(bytes, true));
@@ -66,8 +65,12 @@ const functions = {
   },
 };
 
-process.on('message', async ({ argument, name }) =>
-  process.send({ result: await functions[name](argument) }),
-);
+function countEvent() {
+  if (++receivedCount === awaited?.count) awaited.resolve();
+}
+
+const respond = async ({ argument, name }) => process.send({ result: await functions[name](argument) });
+
+process.on('message', (request) => void respond(request));
 process.on('disconnect', () => process.exit());
 process.send({});

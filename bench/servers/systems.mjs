@@ -89,9 +89,10 @@ const grpc = {
   },
 };
 
+const routes = (router) => router.service(ConnectEcho, { reflect: (note) => note, repeat: repeatNote });
+
 const connectRpc = {
   async serve({ cert, key }) {
-    const routes = (router) => router.service(ConnectEcho, { reflect: (note) => note, repeat: repeatNote });
     return { port: await listen(createSecureServer({ cert, key }, connectNodeAdapter({ routes }))) };
   },
   open({ cert, port }) {

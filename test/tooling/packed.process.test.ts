@@ -1,4 +1,5 @@
 import { type ChildProcess, type ChildProcessWithoutNullStreams, execFile, spawn } from 'node:child_process';
+import { once } from 'node:events';
 import {
   cpSync,
   existsSync,
@@ -15,7 +16,9 @@ import { basename, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { connect } from 'decoraft/client';
+import { noopLogger } from 'decoraft/internal/base';
 import { Observer } from 'decoraft/membership';
+import { startNode } from 'decoraft/server';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { createProject, pack, RegistryLog, runAsUser } from '../support/install.js';
 import { freePeers, until } from '../support/node-process.js';
@@ -121,6 +124,42 @@ it('the example of the README runs a service, a machine and a membership on thre
   await expect.poll(() => observer.groupLeader('workers')?.address).toBe('10.0.0.7:80');
 });
 
+it('viewers meet on a plain server, and again on the next after its SIGTERM', async () => {
+  const secret = (await run('npx', 'decoraft', 'secret')).trim();
+  const { a, ...shards } = await freePeers(['a', 'first', 'second']);
+  const options = { id: 'a', peers: { a: a! }, dataDir: ':memory:', logger: noopLogger, secret };
+  await using node = await startNode({ ...options, machines: {}, membership: true });
+  await using cluster = await connect([node.address], { secret });
+  await using observer = await Observer.open(cluster);
+  const start = async (file: string, argument = '', listen = '') => {
+    const env = { DECORAFT_ADDRESSES: a, DECORAFT_LISTEN: listen, DECORAFT_SECRET: secret };
+    const child = spawn(process.execPath, [await compile(file), argument], { cwd: folder, env });
+    onTestFinished(() => void child.kill('SIGKILL'));
+    return child;
+  };
+  const waitForShards = (count: number) =>
+    until('the shards are online', () => observer.members({ online: true }).length === count, LIMIT_MS);
+
+  const first = await start('shard-main.ts', '', shards['first']);
+  await waitForShards(1);
+  let output = '';
+  const expectViewers = (line: string) =>
+    until(line, () => output.trim().split('\n').at(-1) === line, LIMIT_MS);
+  (await start('viewer.ts', 'ada')).stdout.on('data', (text) => (output += text));
+  const bob = await start('viewer.ts', 'bob');
+  await expectViewers('ada bob');
+
+  await start('shard-main.ts', '', shards['second']);
+  await waitForShards(2);
+  first.kill('SIGTERM');
+  expect(await once(first, 'exit')).toEqual([0, null]);
+  await waitForShards(1);
+  await start('viewer.ts', 'eve');
+  await expectViewers('ada bob eve');
+  bob.kill('SIGKILL');
+  await expectViewers('ada eve');
+});
+
 it('the counter example counts, and keeps its value after a restart', async () => {
   // Only the first run takes the slow way of the page.
   const outputs = [await run('npx', 'tsx', 'main.ts'), await runExample('main.ts')];
@@ -172,6 +211,8 @@ it.each([
   'expense-test.ts',
   'transfer.ts',
   'ring.ts',
+  'presence-test.ts',
+  'presence-simulation.ts',
 ])('%s prints what its comments say', (file) => expectPrinted(file));
 
 it('a hand-assembled server hosts several groups', { tags: 'long' }, async () => {

@@ -6,8 +6,5 @@ export const peers: Record<string, string> = process.env['PEERS']
 /** Nodes read this variable by themselves. Workers never get it. */
 export const secret = process.env['DECORAFT_SECRET'];
 
-/** Calls carry the ID of a service, not its name. The default ID is a hash of the name. */
-export const STATUS_SERVICE = { name: 'status', id: 100 };
-
 /** The group of the membership that all workers join. */
 export const WORKER_GROUP = 'workers';

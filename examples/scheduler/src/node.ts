@@ -1,6 +1,6 @@
 /** One node of the scheduler: `tsx src/node.ts ID [DATA_DIRECTORY]`. */
 import { durableStorage, Membership, RaftService, RpcServer } from 'decoraft/parts';
-import { peers, STATUS_SERVICE } from './config.js';
+import { peers } from './config.js';
 import { History, Jobs, Status } from './generated/operations.js';
 
 const [id = '', dataDirectory = `data/${id}`] = process.argv.slice(2);
@@ -18,7 +18,7 @@ raft.register(History.singleton, new History());
 // Adds a machine that lists the workers, and a service that receives their heartbeats.
 const membership = Membership.attach(server, raft);
 
-server.register(STATUS_SERVICE.name, new Status(raft), { id: STATUS_SERVICE.id });
+server.register(Status.service, new Status(raft));
 
 raft.on('roleChanged', ({ role }) => console.log(`${id} is ${role}`));
 await server.listen();

@@ -9,6 +9,7 @@ export interface NodeStatus {
 
 /** Describes the node that receives the call. A service is not replicated, so each node has its own result. */
 export class Status extends RpcService {
+  static readonly service = 'status';
   readonly #raft: RaftService;
 
   constructor(raft: RaftService) {

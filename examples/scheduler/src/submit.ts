@@ -1,13 +1,12 @@
 /** Submits a job, and waits for its result: `tsx src/submit.ts TEXT`. */
 import { connect } from 'decoraft/client';
-import { peers, secret, STATUS_SERVICE } from './config.js';
+import { peers, secret } from './config.js';
 import { createAppClient } from './generated/client.js';
-import { StatusClient } from './generated/status.client.js';
 
 const cluster = await connect(Object.values(peers), { secret });
-const { history, jobs } = createAppClient(cluster);
+const { history, jobs, status } = createAppClient(cluster);
 
-const node = await new StatusClient(cluster, STATUS_SERVICE).describe();
+const node = await status.describe();
 console.log(`node ${node.id} has been up for ${Math.round(node.uptimeSeconds)} s`);
 
 // Subscribe first: a fast worker could otherwise finish before the subscription exists.

@@ -9,9 +9,11 @@ import { createFunctionService, startNode } from 'decoraft/server';
 import { expect, it, onTestFinished } from 'vitest';
 import { CounterClient } from '../../../examples/counter/src/generated/counter.client.js';
 import { Counter } from '../../../examples/counter/src/generated/operations.js';
+import { createAppClient } from '../../node/plain-servers/generated/client.js';
+import { Rooms } from '../../node/plain-servers/generated/operations.js';
 import { freePeers } from '../../support/node-process.js';
 
-it('traces continue from concurrent callers to the node, and into service methods', async () => {
+function startTracing(): InMemorySpanExporter {
   const exporter = new InMemorySpanExporter();
   trace.setGlobalTracerProvider(
     new TracerProvider({ spanProcessors: [new SimpleSpanProcessor({ exporter })] }),
@@ -21,6 +23,11 @@ it('traces continue from concurrent callers to the node, and into service method
   onTestFinished(() => {
     for (const api of [trace, context, propagation]) api.disable();
   });
+  return exporter;
+}
+
+it('traces continue from concurrent callers to the node, and into service methods', async () => {
+  const exporter = startTracing();
   const node = await startNode({
     id: 'a',
     peers: await freePeers(['a']),
@@ -55,4 +62,30 @@ it('traces continue from concurrent callers to the node, and into service method
   await expect(cluster.service('probe').call('absent')).rejects.toThrow('Unimplemented');
   const failed = exporter.getFinishedSpans().find(({ name }) => name === 'probe/absent');
   expect(failed?.attributes).toMatchObject({ 'error.type': 'Unimplemented' });
+});
+
+it('the span of a client names the server, and that of a stream lasts until its end', async () => {
+  const exporter = startTracing();
+  await using server = await startNode({
+    machines: false,
+    listen: '127.0.0.1:0',
+    logger: noopLogger,
+    services: { rooms: new Rooms() },
+    interceptors: [traceRequests],
+  });
+  await using cluster = await connect([server.address], { interceptors: [traceCalls] });
+  const { rooms } = createAppClient(cluster);
+  const listEnded = (name: string) => exporter.getFinishedSpans().filter((span) => span.name === name);
+
+  await rooms.move('a', 1);
+  const attributes = { 'server.address': '127.0.0.1', 'server.port': Number(server.address.split(':')[1]) };
+  expect(listEnded('rooms/move').find(({ kind }) => kind === SpanKind.CLIENT)).toMatchObject({ attributes });
+
+  for await (const count of rooms.count(1_000_000)) {
+    if (count < 3) continue;
+    expect(listEnded('rooms/count')).toEqual([]);
+    break;
+  }
+  await expect.poll(() => listEnded('rooms/count').length).toBe(2);
+  expect(listEnded('rooms/count').find(({ kind }) => kind === SpanKind.CLIENT)).toMatchObject({ attributes });
 });

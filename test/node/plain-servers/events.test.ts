@@ -165,7 +165,8 @@ describe('a slow subscriber', () => {
     const { open, rooms, world } = await startRooms();
     const slow = (await open('ada')).onMoved('a');
     let count = 0;
-    await world.during(Promise.all([slow.ready, (await open('bob')).onMoved('a', () => void count++)]));
+    const bob = await open('bob');
+    await world.during(Promise.all([slow.ready, bob.onMoved('a', () => void count++)]));
     for (const x of range(1_100)) rooms.onMoved('a').notify(move(x));
     await world.pass(50);
     await expect(slow[Symbol.asyncIterator]().next()).rejects.toMatchObject({ code: 'SubscriptionOverflow' });
@@ -253,7 +254,7 @@ describe('permissions', () => {
     { verdict: () => Promise.reject(new DecoraftError('Unavailable', 'not mine')), code: 'Unavailable' },
   ])('leave the decision to admit: $code', async ({ code, verdict }) => {
     const { open, rooms, world } = await startRooms();
-    const decide = vi.fn(verdict as never);
+    const decide = vi.fn<() => unknown>(verdict);
     rooms.decide = decide as never;
     const backend = (await open('backend')).with({ actAs: { id: 'ada' } });
     expect(await world.during(getCode(backend.onGuarded('a').ready))).toBe(code);

@@ -89,6 +89,7 @@ const ATTACKS: Record<LimitName, Attack | string> = {
   sessions: { quotas: { sessions: 2 }, clients: 3, times: 1, press: ({ client }) => client.confirmSession() },
   subscriptions: { quotas: { subscriptions: 4 }, times: 6, press: subscribe, probe: subscribe },
   liveQueries: { quotas: { subscriptions: 4 }, times: 6, press: watch, probe: watch },
+  serviceSubscriptions: 'the services of the swarm have no events',
   // The arguments of a service call count while the call hangs.
   keptBytes: { quotas: { keptBytes: 600 }, times: 16, press: callService(-1), probe: callService(1) },
   workMs: 'work takes no virtual time, so a simulated node measures none',

@@ -135,7 +135,7 @@ describe('a service', () => {
     const cluster = await open([server]);
     expect(await new GreeterClient(cluster, { name: 'greeter', id: 77 }).greet('Ada')).toBe('hello Ada');
     expect(await catchMessage(new GreeterClient(cluster, 'greeter').greet('Ada'))).toContain(
-      'Unimplemented: greeter.greet: this server has no service',
+      "Unimplemented: greeter.greet: the server has no service 'greeter'",
     );
   });
 
@@ -217,8 +217,9 @@ describe('an invalid call is rejected before it reaches the handler', () => {
 
   it("by the caller's names, if the method or service is unknown", async () => {
     const { cluster } = await greeting();
-    const unknown = /^Unimplemented: greeter\.dance: service 'greeter' has no method with the ID \d+$/;
-    const missing = /^Unimplemented: missing\.(dance|sum): this server has no service with the ID \d+$/;
+    const unknown =
+      /^Unimplemented: greeter\.dance: the service 'greeter' of the server has no method dance;/;
+    const missing = /^Unimplemented: missing\.(dance|sum): the server has no service 'missing';/;
     expect(await catchMessage(cluster.service('greeter').call('dance'))).toMatch(unknown);
     expect(await catchMessage(Array.fromAsync(cluster.service('greeter').stream('dance')))).toMatch(unknown);
     expect(await catchMessage(cluster.service('missing').call('dance'))).toMatch(missing);

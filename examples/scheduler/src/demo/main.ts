@@ -8,9 +8,7 @@ import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { STATUS_SERVICE } from '../config.js';
 import { createAppClient } from '../generated/client.js';
-import { StatusClient } from '../generated/status.client.js';
 import type { Completion } from '../history.machine.js';
 import { Program } from './program.js';
 import { findFreeAddresses, TIMEOUT_MS, until } from './support.js';
@@ -123,7 +121,7 @@ async function haveAllVotes(cluster: Cluster): Promise<boolean> {
 /** Calls the service `Status` on each node. A node that is down does not respond. */
 async function findLeader(cluster: Cluster, nodes: Program[]): Promise<Program | undefined> {
   for (const node of nodes) {
-    const client = new StatusClient(cluster.node(peers[node.name]!), STATUS_SERVICE, { timeoutMs: 1_000 });
+    const client = createAppClient(cluster.node(peers[node.name]!), { timeoutMs: 1_000 }).status;
     const status = await client.describe().catch(() => undefined);
     if (status?.isLeader) return node;
   }

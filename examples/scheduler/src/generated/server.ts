@@ -2,6 +2,7 @@
 /* eslint-disable */ /* eslint no-warning-comments: [1, { terms: [eslint] }] */
 import { History } from './history.operations.js';
 import { Jobs } from './jobs.operations.js';
+import { Status } from './status.operations.js';
 
 /** The option `machines` of `startNode` and `simulate`. Spread it to add or replace entries. */
 export const machines = {
@@ -11,4 +12,6 @@ export const machines = {
 
 /** The option `services` of `startNode` and `simulate`. Spread it to add or replace entries. */
 export const services = {
+  /** Its constructor needs arguments, so replace this entry with an instance. */
+  status: Status as typeof Status,
 };

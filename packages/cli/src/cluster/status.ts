@@ -67,7 +67,7 @@ export const statusCommand = defineClusterCommand({
       survey,
       clock: systemClock,
       showsAll: invocation.options['all'] === true,
-      readMembership: (survey) => readMembership(invocation, survey),
+      readMembership: (found) => readMembership(invocation, found),
     });
     invocation.report(data, lines);
     return exitCode;

@@ -72,6 +72,7 @@ export interface NodeOptions extends Omit<
  */
 export interface PlainServerOptions
   extends SecurityOptions, Pick<NodeOptions, (typeof PLAIN_SERVER_OPTIONS)[number]> {
+  /** Unlike `{}`, which starts a node with an empty group, `false` starts no group. */
   readonly machines: false;
 }
 

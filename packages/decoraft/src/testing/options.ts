@@ -94,6 +94,7 @@ export interface WorkloadContext {
 /** One round of work of one client. Called repeatedly, by several clients at once. */
 export type Workload = (context: WorkloadContext) => Promise<void>;
 
+/** The rules for users in `simulate` and `testServices`. */
 export type AccessOptions = Pick<SecurityOptions, 'authorize' | 'defaultRoles' | 'quotas' | 'roles'>;
 
 /** Options of `simulate`. */

@@ -205,7 +205,7 @@ export const MEMBERS: readonly Mutation[] = [
     test: 'test/features/membership/steady-ring.slow.test.ts',
     title: 'calls no listener and moves no key',
     file: `${SOURCES}/features/sharding/live-ring.ts`,
-    find: 'if (this.isCurrent) this.become(',
-    replace: 'if (!this.isCurrent) this.become({ ...this.state, ring: new HashRing([]) }); else this.become(',
+    find: 'if (!this.isCurrent) return;',
+    replace: 'if (!this.isCurrent) return this.become({ ...this.state, ring: new HashRing([]) });',
   },
 ];

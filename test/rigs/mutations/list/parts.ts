@@ -25,7 +25,7 @@ export const PARTS: readonly Mutation[] = [
     name: 'parts: a server ignores a misspelt option',
     test,
     file: OPTIONS,
-    find: "parseOptions('RpcServer', SERVER, given);",
+    find: "parseOptions('RpcServer', SERVER, own);",
     replace: "parseOptions('RpcServer', SERVER, {});",
   },
   {

@@ -29,8 +29,8 @@ export const READS: readonly Mutation[] = [
     name: 'slices: work after an await is not counted',
     test: 'test/toolkit/host/overload/turns.slow.test.ts',
     file: 'packages/decoraft/src/toolkit/rpc/work-scheduler.ts',
-    find: 'if (this.#startMs === undefined) return;',
-    replace: 'if (this.totalMs >= 0) return;',
+    find: 'if (this.#startMs === undefined) return undefined;',
+    replace: 'if (this.totalMs >= 0) return undefined;',
   },
   {
     name: 'slices: any number of handlers awaits I/O',

@@ -111,8 +111,8 @@ export const SERVICES: readonly Mutation[] = [
     test: 'test/toolkit/service/cancelled-streams.test.ts',
     title: 'cannot be closed',
     file: 'packages/decoraft/src/toolkit/service/methods.ts',
-    find: 'iterator.return() : pending',
-    replace: 'iterator.return() : undefined',
+    find: 'own.return() : pending',
+    replace: 'own.return() : undefined',
   },
   {
     name: 'services: a closed iterator still counts',
@@ -127,7 +127,7 @@ export const SERVICES: readonly Mutation[] = [
     test: 'test/toolkit/service/repeats.test.ts',
     title: 'is overloaded',
     file: 'packages/decoraft/src/toolkit/client/service-calls.ts',
-    find: 'error.mayHaveHappened && !isBuiltInService(target)',
+    find: 'error.mayHaveHappened && !isRepeatable && !isBuiltInService(target)',
     replace: 'false',
   },
   {

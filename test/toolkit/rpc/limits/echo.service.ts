@@ -1,7 +1,9 @@
-import { rpc, RpcService } from 'decoraft';
+import { event, rpc, RpcService, sub } from 'decoraft';
 
 export class Echo extends RpcService {
   static override readonly roles = ['*'];
+
+  @sub onPrinted = event<(topic: string) => string>();
 
   /** The calls that have hung so far. */
   hungCount = 0;

@@ -10,6 +10,7 @@ import { defineUncompiled } from '../../../support/releases.js';
 import { toCall } from '../security/raw-user.js';
 import { Arena, createMachines, type Route, ROUTES, SERVICE_CALLS, type User } from './arena.js';
 import { DownloadClient } from './generated/download.client.js';
+import { EchoClient } from './generated/echo.client.js';
 import { Pool } from './generated/operations.js';
 import type { Action } from './sink.machine.js';
 
@@ -123,6 +124,18 @@ const ROWS: Record<LimitName, Row> = {
         user.open().live.count(`${round}`)[Symbol.asyncIterator]().next(),
       ),
       http: hold(/4 liveQueries/, (user, round) => user.fetch(`pool/count?user=${round}`, undefined, STREAM)),
+    },
+  },
+  serviceSubscriptions: {
+    cases: { quota: { quotas: { subscriptions: 4 } } },
+    routes: {
+      ...ONLY_CLIENTS,
+      command: hold(/4 serviceSubscriptions/, ({ client }, round) =>
+        new EchoClient(client, 'echo').onPrinted(`${round}`, () => undefined),
+      ),
+      http: hold(/4 serviceSubscriptions/, (user, round) =>
+        user.fetch(`echo/onPrinted?topic=${round}`, undefined, STREAM),
+      ),
     },
   },
   keptBytes: {

@@ -72,10 +72,9 @@ function maskService(out: MetricsWriter, service: string): string {
 }
 
 /** @param method As in `greeter/greet`. */
-function withMethod(out: MetricsWriter, method: string): MetricsWriter {
+function maskMethod(out: MetricsWriter, method: string): string {
   const service = method.slice(0, method.lastIndexOf('/'));
-  const masked = maskService(out, service) + method.slice(service.length);
-  return out.with({ rpc_system_name: 'decoraft', rpc_method: masked });
+  return maskService(out, service) + method.slice(service.length);
 }
 
 export function writeServerMetrics(out: MetricsWriter, server: RpcServer): void {
@@ -102,13 +101,11 @@ export function writeServerMetrics(out: MetricsWriter, server: RpcServer): void 
   out.gauge('decoraft_work_waiting', 'Requests and streams that wait for their turn.', waitingCount);
   if (server.options.visitors) writeVisitorMetrics(out, server);
   for (const [method, duration] of durations)
-    withMethod(out, method).histogram(
-      'rpc_server_call_duration_seconds',
-      'Duration of unary calls.',
-      duration,
-    );
+    out
+      .with({ rpc_system_name: 'decoraft', rpc_method: maskMethod(out, method) })
+      .histogram('rpc_server_call_duration_seconds', 'Duration of unary calls.', duration);
   for (const [method, { open, receivedItems, sentItems, started }] of streams) {
-    const own = withMethod(out, method);
+    const own = out.with({ rpc_system_name: 'decoraft', rpc_method: maskMethod(out, method) });
     own.gauge('decoraft_streams_open', 'Open streams, and subscriptions to services.', open);
     own.counter(
       'decoraft_streams_total',

@@ -169,7 +169,7 @@ export class ShardRing extends LiveRing {
   readonly #weights: WeightsWatcher | undefined;
   readonly #ending: Ending;
   /** Also called if the ring stays the same, because a member may have returned at another address. */
-  readonly #addressListeners = new Listeners<[]>();
+  readonly #addressListeners = new Listeners();
 
   private constructor(
     cluster: Cluster,

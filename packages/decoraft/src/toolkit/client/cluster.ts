@@ -61,14 +61,14 @@ import type { RetryPorts } from './connection/retry.js';
 import { createPin } from './connection/pin.js';
 import { withStreamSignal } from './connection/stream-signal.js';
 import { Epoch, type EpochOptions } from './epoch.js';
+import type { Unsubscribe, WatchedEvents } from './events/callbacks.js';
 import { ClientSubscription, endOnAbort, type Subscription } from './events/subscription.js';
 import { type Fence, Fences, getOuterHolders } from './fences.js';
 import type { GroupClient } from './group-client.js';
-import { listenTo, type Unsubscribe } from './listen.js';
+import { listenTo } from './listen.js';
 import { LiveCache } from './reads/live-cache.js';
 import { LiveHandle, type LiveQuery, type LiveSink, type RunningQuery } from './reads/live-query.js';
 import { type Declaration, type Declared, Restorer } from './restorer.js';
-import type { WatchedEvents } from './resuming-watcher.js';
 import {
   type ServerLocator,
   type ServiceCaller,

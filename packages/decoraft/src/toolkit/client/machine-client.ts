@@ -16,7 +16,7 @@ import { checkMachineName, type MachineCall } from './connection/group-call.js';
 import { type CallOptions, mergeCallOptions } from './connection/options.js';
 import { EntityClients } from './entity-clients.js';
 import type { Subscription } from './events/subscription.js';
-import type { Unsubscribe } from './listen.js';
+import type { Unsubscribe } from './events/callbacks.js';
 import { type ListPage, type LiveList, PagedList, type PageQuery } from './reads/live-list.js';
 import type { LiveQueries, LiveQuery } from './reads/live-query.js';
 

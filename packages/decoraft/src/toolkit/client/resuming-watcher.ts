@@ -2,18 +2,9 @@ import { DecoraftError, MAX_INT32, onAbort, runOutsideStream } from '../base/ind
 import type { Cluster } from './cluster.js';
 import type { CallOptions } from './connection/options.js';
 import { withStreamSignal } from './connection/stream-signal.js';
+import type { WatchedEvents } from './events/callbacks.js';
 import { ClientSubscription, type Subscription } from './events/subscription.js';
 import type { Declared } from './restorer.js';
-
-/** Events that a client follows for longer than one subscription lasts. */
-export interface WatchedEvents<Event> {
-  /** Names them in warnings: `the subscription to jobs.onAssigned`. */
-  readonly what: string;
-  /** Closes the watcher when it aborts. By default, that of the streaming method that is running, if any. */
-  readonly signal?: AbortSignal | undefined;
-  /** Opens a subscription. It must use these options in addition to its own. */
-  subscribe(options: Pick<CallOptions, 'signal' | 'timeoutMs'>): Subscription<Event>;
-}
 
 /** A remote state that is kept up to date by events. */
 export interface WatchedState<Event> extends WatchedEvents<Event> {

@@ -5,6 +5,7 @@ import {
   DecoraftError,
   getDetail,
   hasCode,
+  type Logger,
   type StopListening,
   onAbort,
   type Resolvers,
@@ -14,7 +15,6 @@ import {
 } from '../base/index.js';
 import { type ArgumentsEncoder, type Contract, decodeEventBatch } from '../protocol/index.js';
 import { decodeValue, isBuiltInService, serviceId } from '../rpc/index.js';
-import type { Cluster } from './cluster.js';
 import { settleWith, takeAbortReason } from './connection/call-tracker.js';
 import {
   CallArguments,
@@ -27,8 +27,8 @@ import type { ClientRequest } from './connection/interceptors.js';
 import type { NodeRouter, Route } from './connection/nodes.js';
 import { type CallOptions, checkCallOptions, DEFAULT_TIMEOUT_MS } from './connection/options.js';
 import { withStreamSignal } from './connection/stream-signal.js';
+import type { Unsubscribe, WatchedEvents } from './events/callbacks.js';
 import type { ClientSubscription } from './events/subscription.js';
-import type { Unsubscribe } from './listen.js';
 import { EventFeed } from './service-events.js';
 
 /** The name under which a service is registered, with its ID if it has a custom one. */
@@ -83,8 +83,14 @@ export interface ServerLocator {
   watch?(listener: () => void): StopListening;
 }
 
+/** The part of `Cluster` that subscriptions need. */
+interface CallbackHost {
+  readonly logger: Logger | undefined;
+  listenTo<Event>(events: WatchedEvents<Event>, listener: (event: Event) => unknown): Promise<Unsubscribe>;
+}
+
 export interface ServiceCallsOptions {
-  readonly cluster: Cluster;
+  readonly cluster: CallbackHost;
   readonly nodes: NodeRouter;
   readonly clock: Clock;
   readonly contracts: KnownContracts;
@@ -107,7 +113,7 @@ export class ServiceCalls implements ServiceCaller {
   }
 
   /** @internal */
-  get cluster(): Cluster {
+  get cluster(): CallbackHost {
     return this.#options.cluster;
   }
 

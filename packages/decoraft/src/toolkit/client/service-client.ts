@@ -5,7 +5,7 @@ import { methodId } from '../rpc/index.js';
 import { getClientOperation } from './connection/contracts.js';
 import { type CallOptions, mergeCallOptions } from './connection/options.js';
 import type { Subscription } from './events/subscription.js';
-import type { Unsubscribe } from './listen.js';
+import type { Unsubscribe } from './events/callbacks.js';
 import { type ServiceCall, ServiceCalls, type ServiceName, type ServiceTarget } from './service-calls.js';
 
 /** An untyped client of a service. */

@@ -89,9 +89,7 @@ describe('a mistake is named by class and member when the service is registered'
       @rpc more(): void {}
     }
     define(Newer, { act: 'unary' });
-    expect(() => new Newer().methods).toThrow(
-      'Newer.more is decorated with @rpc but missing in the generated table',
-    );
+    expect(() => new Newer().methods).toThrow('Newer.more is decorated but missing in the generated table');
   });
 
   it('a method that the class no longer has', () => {
