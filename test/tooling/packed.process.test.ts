@@ -138,7 +138,11 @@ it('viewers meet on a plain server, and again on the next after its SIGTERM', as
     return child;
   };
   const waitForShards = (count: number) =>
-    until('the shards are online', () => observer.members({ online: true }).length === count, LIMIT_MS);
+    until(
+      'the shards are online',
+      () => observer.members.filter(({ online }) => online).length === count,
+      LIMIT_MS,
+    );
 
   const first = await start('shard-main.ts', '', shards['first']);
   await waitForShards(1);

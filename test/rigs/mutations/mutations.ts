@@ -32,6 +32,7 @@ import { ROLLBACKS } from './list/rollbacks.js';
 import { SECRETS } from './list/secrets.js';
 import { VERIFICATION } from './list/verification.js';
 import { SEMANTICS } from './list/semantics.js';
+import { PLAIN_SERVERS } from './list/plain-servers.js';
 import { SERVICES } from './list/services.js';
 import { SIMULATOR } from './list/simulator.js';
 import { SNAPSHOTS } from './list/snapshots.js';
@@ -86,6 +87,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...CONTAINMENT,
   ...CONNECTIONS,
   ...SERVICES,
+  ...PLAIN_SERVERS,
   ...TRIMMING,
   ...SIMULATOR,
 ];

@@ -3,7 +3,7 @@ import { stableHash } from '../../../src/toolkit/base/index.js';
 import type { ServiceMethodKind } from '../../../src/toolkit/protocol/index.js';
 import { type CallContext, encodeValue } from '../../../src/toolkit/rpc/index.js';
 import { defineService, rpc, RpcService } from '../../../src/toolkit/service/index.js';
-import { cmd, qry } from '../../../src/toolkit/state-machine/index.js';
+import { cmd, event, qry, sub } from '../../../src/toolkit/state-machine/index.js';
 
 type ServiceClass = Parameters<typeof defineService>[0];
 
@@ -81,6 +81,17 @@ describe('a mistake is named by class and member when the service is registered'
     expect(() => new Forgotten().methods).toThrow(
       'Forgotten has no table of methods; run `decoraft generate`',
     );
+  });
+
+  it('an event with an option that only machines have, or that is misspelt', () => {
+    class Internal extends RpcService {
+      @sub({ internal: true }) onThing = event<() => void>();
+    }
+    class Misspelt extends RpcService {
+      @sub onThing = event<() => void>({ admits: () => false } as never);
+    }
+    expect(() => new Internal().methods).toThrow('Internal.onThing has the option internal');
+    expect(() => new Misspelt().methods).toThrow(/Misspelt\.onThing.*admits/);
   });
 
   it('a method that the table does not have', () => {

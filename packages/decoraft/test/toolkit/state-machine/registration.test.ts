@@ -96,6 +96,15 @@ describe('registration reports mistakes by class and member', () => {
     expect(() => register(new Empty())).toThrow('Empty.onThing is decorated with @sub but is not an event');
   });
 
+  it('an event with admit, which a machine would never call', () => {
+    class Guarded extends StateMachine {
+      @sub onThing = event<() => void>({ admit: () => false });
+    }
+    expect(() => register(new Guarded())).toThrow(
+      'Guarded.onThing passes options to event(), but only a service',
+    );
+  });
+
   it('a class that was never generated', () => {
     class Fresh extends StateMachine {
       @cmd act(): void {}

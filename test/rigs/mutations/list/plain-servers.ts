@@ -1,0 +1,70 @@
+import type { Mutation } from '../mutation.js';
+
+const SOURCES = 'packages/decoraft/src';
+const EVENTS = {
+  test: 'test/node/plain-servers/events.test.ts',
+  file: `${SOURCES}/toolkit/service/events.ts`,
+};
+
+/** The events of services, and the servers that have no group. */
+export const PLAIN_SERVERS: readonly Mutation[] = [
+  {
+    ...EVENTS,
+    name: 'plain servers: an ended subscription keeps its quota',
+    title: 'leaves nothing behind',
+    find: "this.#context.pass.account?.release('serviceSubscriptions');",
+    replace: '',
+  },
+  {
+    ...EVENTS,
+    name: 'plain servers: any truthy verdict admits',
+    title: 'leave the decision to admit',
+    find: 'verdict !== true',
+    replace: '!verdict',
+  },
+  {
+    ...EVENTS,
+    name: 'plain servers: a withdrawn subscription continues',
+    title: 'are checked again',
+    find: "this.#cancel('was withdrawn')",
+    replace: 'undefined',
+  },
+  {
+    ...EVENTS,
+    name: 'plain servers: a subscription counts as a call',
+    title: 'their own quota',
+    find: 'pass.setIdle(true);',
+    replace: '',
+  },
+  {
+    ...EVENTS,
+    name: 'plain servers: the server keeps the backlog of a slow subscriber',
+    title: 'a slow subscriber',
+    file: `${SOURCES}/toolkit/service/topic.ts`,
+    find: 'if (isSlow && !isEmpty)',
+    replace: 'if (isSlow && false)',
+  },
+  {
+    ...EVENTS,
+    name: 'plain servers: the client delivers a late event',
+    title: 'a slow subscriber',
+    file: `${SOURCES}/toolkit/client/service-events.ts`,
+    find: 'monotonicMs() > dueMs',
+    replace: 'monotonicMs() > dueMs + 1e9',
+  },
+  {
+    name: 'plain servers: a subscription stays with the former owner',
+    test: 'test/node/plain-servers/ring.test.ts',
+    file: `${SOURCES}/features/sharding/live-ring.ts`,
+    find: 'this.#addressListeners.emit();',
+    replace: '',
+  },
+  {
+    name: 'plain servers: closing cuts off a running call',
+    test: 'test/node/plain-servers/start.test.ts',
+    title: 'lets a running call finish',
+    file: `${SOURCES}/node/plain-server.ts`,
+    find: 'drainMs: shutdownTimeoutMs',
+    replace: 'drainMs: 0 * shutdownTimeoutMs',
+  },
+];
