@@ -140,7 +140,7 @@ it('viewers meet on a plain server, and again on the next after its SIGTERM', as
   const waitForShards = (count: number) =>
     until(
       'the shards are online',
-      () => observer.members.filter(({ online }) => online).length === count,
+      () => observer.members.filter(({ isOnline }) => isOnline).length === count,
       LIMIT_MS,
     );
 
