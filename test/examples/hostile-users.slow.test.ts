@@ -29,6 +29,7 @@ const ATTACKED_ELSEWHERE: Record<string, [path: string, title: string]> = {
   'access/rules.md: wallets.ts': [PACKED, 'wallets.ts'],
   'access/rules.md: act-as.ts': [PACKED, 'act-as.ts'],
   'access/rules.md: visitor.ts': [PACKED, 'visitor.ts'],
+  'calls/servers.md: Presence': [PACKED, 'presence-test.ts'],
   'access/tokens.md: await startNode({': [
     '../../packages/decoraft/test/toolkit/rpc/security.slow.test.ts',
     'are selected from hundreds of groups by a mapping',
@@ -57,6 +58,7 @@ const ATTACKED_ELSEWHERE: Record<string, [path: string, title: string]> = {
 const CALLERS = [
   'web/login.md: const handbooks = testMachine(machines.handbooks(), { receivers: { ...machines, ...authMachines } });',
   'machines/testing.md: wallet.test.ts',
+  'calls/servers.md: presence-test.ts',
   'examples/shop/README.md: vite.config.ts',
   'workflows/write.md: expenses.ts',
   'workflows/write.md: expense-test.ts',

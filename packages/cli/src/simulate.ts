@@ -48,7 +48,8 @@ export const simulateCommand: CliCommand<SimulateFlags> = {
       .argument(
         '[module]',
         'A JavaScript module whose exports, or whose default export, are the options of `simulate` from ' +
-          'decoraft/testing: at least `machines` and `workload`. For TypeScript, use `node --import tsx ' +
+          'decoraft/testing: at least `machines` and `workload`. If they have a state of their own, the default ' +
+          'export must be a function that creates them for each run. For TypeScript, use `node --import tsx ' +
           'node_modules/@decoraft/cli/dist/main.js simulate MODULE`.',
       )
       .option('--seed <n>', 'First seed. Default: 1.', createIntegerParser(0))
@@ -82,8 +83,7 @@ export const simulateCommand: CliCommand<SimulateFlags> = {
       );
     }
     const args = toArguments(module, flags);
-    const options = { ...(await loadModule(module, terminal.cwd)), ...args.options };
-    return new SimulationRunner(args, options, terminal).all();
+    return new SimulationRunner(args, await loadModule(module, terminal.cwd), terminal).all();
   },
 };
 
@@ -124,19 +124,24 @@ function toArguments(module: string, flags: SimulateFlags): SimulateArguments {
 /** Runs all seeds of one command. */
 class SimulationRunner {
   readonly #args: SimulateArguments;
-  readonly #options: SimulationOptions;
+  readonly #createOwnOptions: () => SimulationOptions;
   readonly #terminal: Terminal;
   readonly #totals = new SimulationTotals();
   readonly #progress: Progress;
   readonly #interruption: InterruptCheck;
 
-  constructor(args: SimulateArguments, options: SimulationOptions, terminal: Terminal) {
+  constructor(args: SimulateArguments, createOptions: () => SimulationOptions, terminal: Terminal) {
     this.#args = args;
     this.#terminal = terminal;
     this.#progress = new Progress(terminal, args.seeds);
     this.#interruption = new InterruptCheck(terminal);
+    this.#createOwnOptions = createOptions;
+  }
+
+  #createOptions(seed: number): SimulationOptions {
+    const options = { ...this.#createOwnOptions(), ...this.#args.options, seed };
     // The options are still unchecked: spreading `checks` could throw.
-    this.#options = { ...options, checks: [options.checks ?? [], this.#interruption.check].flat() };
+    return { ...options, checks: [options.checks ?? [], this.#interruption.check].flat() };
   }
 
   async all(): Promise<ExitCode> {
@@ -161,7 +166,7 @@ class SimulationRunner {
       ? { onEvent: (event) => this.#terminal.print(describeEvent(event)) }
       : {};
     try {
-      const report = await simulate({ ...this.#options, ...observer, seed });
+      const report = await simulate({ ...this.#createOptions(seed), ...observer });
       this.#totals.add(report);
       if (showTrace || this.#args.seeds === 1) this.#printHash(seed, report.traceHash);
       return undefined;
@@ -196,11 +201,14 @@ class SimulationRunner {
   }
 
   async #shrink(failure: SimulationFailed): Promise<SimulationFailed> {
-    const { onEvent: _, ...options } = failure.options;
+    const createOptions = (): SimulationOptions => {
+      const { onEvent: _, ...options } = this.#createOptions(failure.report.seed);
+      return options;
+    };
     this.#terminal.printError(
       `Seed ${failure.report.seed} failed; searching for a shorter run with the same failure…`,
     );
-    return shrink(options, failure, { limitMs: SHRINK_LIMIT_MS });
+    return shrink(createOptions, failure, { limitMs: SHRINK_LIMIT_MS });
   }
 }
 
@@ -245,20 +253,22 @@ function formatTsxCommand(cwd: string): string {
 }
 
 /**
- * Loads the options of a simulation: the named exports of a module, or its default export. `simulate`
- * checks them.
+ * Loads the options of a simulation: the named exports of a module, or its default export, which may be a function
+ * that creates them for each run. `simulate` checks them.
  *
  * @throws UsageError if Node cannot find or load the module; an Error if the module itself throws.
  */
-async function loadModule(path: string, cwd: string): Promise<SimulationOptions> {
+async function loadModule(path: string, cwd: string): Promise<() => SimulationOptions> {
   const absolute = resolveArgument(cwd, path);
   if (!existsSync(absolute)) throw new UsageError(`${path} does not exist`);
   try {
     const module = (await import(pathToFileURL(absolute).href)) as Record<string, unknown>;
     const { default: defaultExport, ...named } = module;
+    if (named['machines'] === undefined && typeof defaultExport === 'function')
+      return defaultExport as () => SimulationOptions;
     const options: unknown =
       named['machines'] === undefined && isRecord(defaultExport) ? defaultExport : named;
-    return options as SimulationOptions;
+    return () => options as SimulationOptions;
   } catch (error) {
     if (!needsTsx(path, error))
       throw new Error(`cannot load ${path}: ${getErrorMessage(error)}`, { cause: error });

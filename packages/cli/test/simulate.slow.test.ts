@@ -253,6 +253,22 @@ describe('invalid arguments', () => {
     expect(errors).toMatch(new RegExp(`the exports of a.mjs are not valid options: .*${name}`));
   });
 
+  test('calls an exported function for each seed', async () => {
+    const text = `${COUNTING.replaceAll('export ', '')}
+    export default () => {
+      let first;
+      const check = async (context) => {
+        if ((first ??= context.client) !== context.client) throw new Error('the state of another run');
+        await workload(context);
+      };
+      return { machines, clients: 1, workload: check };
+    };`;
+    const { code, errors } = await new Workspace({ 'a.mjs': text })
+      .install()
+      .run('simulate', 'a.mjs', '--seeds', '2', ...SHORT);
+    expect({ code, errors }).toEqual({ code: 0, errors: '' });
+  });
+
   test('reports the error of a module that throws', async () => {
     const workspace = new Workspace({ 'a.mjs': "throw new Error('out of coffee');" });
     const { code, errors } = await workspace.run('simulate', 'a.mjs');

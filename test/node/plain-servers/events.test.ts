@@ -1,6 +1,8 @@
 /** `@sub` on a service. */
 import { useEvent } from '@decoraft/react';
 import { DecoraftError } from 'decoraft';
+import { sleep } from 'decoraft/internal/base';
+import { Member } from 'decoraft/membership';
 import { testServices } from 'decoraft/testing';
 import { describe, expect, it, vi } from 'vitest';
 import { renderHook } from '../../support/render-hook.js';
@@ -203,6 +205,29 @@ describe('a slow subscriber', () => {
     expect(seen).toEqual(['SubscriptionOverflow', 100]);
   });
 
+  it('gets a gap if it has stalled before it read the confirmation', async () => {
+    const { open, rooms, world } = await startRooms();
+    const { freeze, thaw, transport } = createFreezer(world.network);
+    const client = await open('backend', { transport });
+    freeze();
+    const events = client.onMoved('a');
+    await world.pass(100);
+    rooms.onMoved('a').notify(move(1));
+    await world.pass(4_000);
+    thaw();
+    expect(await world.during(getCode(events[Symbol.asyncIterator]().next()))).toBe('SubscriptionOverflow');
+  });
+
+  it('is not mistaken for a slow admit', async () => {
+    const { open, rooms, world } = await startRooms();
+    rooms.decide = () => sleep(world.clock, 5_000).then(() => true);
+    const seen: number[] = [];
+    await world.during((await open('ada')).onGuarded('a', (value) => seen.push(value)));
+    rooms.onGuarded('a').notify(1);
+    await world.pass(20);
+    expect(seen).toEqual([1]);
+  });
+
   it.each([
     { cause: 'their age', count: 10_000 * 10, waitMs: 4_100 },
     { cause: 'their size', count: 2_000_000, waitMs: 0 },
@@ -282,6 +307,19 @@ describe('permissions', () => {
     expect(await world.during(ada.move('a', 1))).toBe('ada');
   });
 
+  it('name the decorator of an event without roles', async () => {
+    const { open, world } = await startRooms();
+    await expect(world.during((await open('ada')).onClosed().ready)).rejects.toThrow('write @sub({ roles');
+  });
+
+  it('refuse a large event, and keep its subscribers', async () => {
+    const { open, rooms, world } = await startRooms();
+    const stop = await world.during((await open('backend')).onClosed(() => undefined));
+    expect(() => rooms.onClosed().notify('x'.repeat(9 << 20))).toThrow(/Rooms.onClosed: .* above the limit/);
+    await world.pass(20);
+    expect(stop.status.kind).toBe('live');
+  });
+
   it('refuse large parameters', async () => {
     const { open, world } = await startRooms();
     const subscribing = (await open('ada')).onMoved('x'.repeat(17_000)).ready;
@@ -308,4 +346,10 @@ it('a client of a server without a group stops asking it for members', async () 
   await world.during((await open('backend')).move('a', 1));
   await world.pass(60_000, 500);
   expect(server.statistics().errors.get('Unimplemented')).toBeLessThanOrEqual(2);
+});
+
+it('a client that takes a plain server for a node learns that', async () => {
+  const { open, world } = await startRooms();
+  const joining = Member.join((await open('backend')).connection, { address: 'x:1' });
+  await expect(world.during(joining)).rejects.toThrow('is a plain server');
 });

@@ -48,6 +48,18 @@ it('calls and subscriptions follow the owner of their key, and others stay', asy
   await world.until('all have subscribed again', () => third.countStreams() === 12);
 });
 
+it('the backup of a key becomes its owner', async () => {
+  const { join, ring, world } = await start('online');
+  const servers = new Map([['one:1', await join('one')]]);
+  expect(() => ring.node('a', 1).address).toThrow('no member for copy 1');
+  expect(() => ring.node('a', -1)).toThrow('rank must be an integer from 0, got -1');
+  for (const id of ['two', 'three']) servers.set(`${id}:1`, await join(id));
+  const [owner, backup] = [0, 1].map((rank) => ring.node('a', rank).address);
+  await world.during(servers.get(owner!)!.member.close());
+  await world.pass(100);
+  expect([ring.node('a').address, backup === owner]).toEqual([backup, false]);
+});
+
 it('a subscription follows a member that returns at another address', async () => {
   const { join, ring, world } = await start('joined');
   const before = await join('only', 'old:1');

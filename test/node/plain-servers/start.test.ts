@@ -152,6 +152,33 @@ it('serves methods and events over HTTP', async () => {
   await expect.poll(() => reader.values).toEqual([{ user: 'decoraft:anonymous', x: 2 }]);
 });
 
+it('ends a stream over HTTP with a problem when it closes', async () => {
+  const { server } = await start({ http: true });
+  const url = `http://${server.address}/api/rooms/onMoved?room=a`;
+  const reading = (await fetch(createRequest(url, undefined, STREAM))).text();
+  await server.close();
+  expect(await reading).toContain('event: problem');
+});
+
+it('keeps a connection whose events together exceed its buffer', async () => {
+  const { rooms, server } = await start();
+  await using cluster = await connect([server.address]);
+  const keys = Array.from({ length: 800 }, (_, at) => `${at}`);
+  const streams = keys.map((key) => createAppClient(cluster).rooms.onMoved(key));
+  await Promise.all(streams.map(({ ready }) => ready));
+  for (const key of keys) rooms.onMoved(key).notify({ user: 'ada', x: 1, note: 'x'.repeat(65_536) });
+  const codes = await Promise.all(streams.map((events) => getCode(events[Symbol.asyncIterator]().next())));
+  // On a very busy host, the last events may be late.
+  expect(codes.filter((code) => code !== 'SubscriptionOverflow')).toEqual(
+    codes.filter((code) => code === 'ok'),
+  );
+  expect(codes[0]).toBe('ok');
+});
+
+it('refuses to advertise a wildcard', async () => {
+  await expect(start({ advertise: '0.0.0.0:2301' })).rejects.toThrow('use a wildcard only in listen');
+});
+
 it('decoraft status checks plain servers', async () => {
   const [one, two] = [await start(), await start()];
   const addresses = `--addresses ${one.server.address},${two.server.address}`;

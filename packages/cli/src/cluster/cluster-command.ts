@@ -1,5 +1,6 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { type Cluster, connect, DecoraftError, type ErrorCode, type Logger } from 'decoraft/client';
+import { getDetail } from 'decoraft/internal/base';
 import { isEntityMissing, isNotReady, OPERATOR_METADATA, toJson } from 'decoraft/internal/protocol';
 import { CREDENTIALS_HELP, readCredentials } from '../credentials.js';
 import { type CliCommand, EXIT, type ExitCode, type Terminal, UsageError } from '../command.js';
@@ -47,7 +48,7 @@ const NEXT_STEPS: NextSteps = {
   CommandRejected: 'The method threw this error. Check its arguments and the state.',
   ResourceExhausted: 'Run `decoraft group faults` to see the call with its stack.',
   Unimplemented:
-    'Check --group, and the features of the node. `get`, `call` and `machine watch` need its reflection service.',
+    'Check --group, and the features of the node. `get`, `call` and `machine watch` need its reflection service. A plain server only serves `status` and `call`.',
   Unauthenticated:
     "Set DECORAFT_SECRET to the cluster's secret, or DECORAFT_TOKEN to a token. Start the node with the same secret: `node --env-file=.env` reads it from there. For a node without a secret, remove both, also from .env.",
   PermissionDenied: 'Set DECORAFT_SECRET, or DECORAFT_TOKEN to a token with the required role.',
@@ -122,6 +123,14 @@ function describeError(thrown: unknown, help: string, nextSteps: NextSteps) {
   const { code, data, issues, message } = DecoraftError.from(thrown);
   if (isNotReady(thrown)) return { code, message, next: SEE_STATUS, data };
   if (isEntityMissing(thrown)) return { code, message, next: 'Check the key.', data };
+  const declared = code === 'CommandRejected' ? getDetail(thrown, 'code') : undefined;
+  if (typeof declared === 'string')
+    return {
+      code,
+      message,
+      next: `The method threw the error ${declared}. Check its arguments and the state.`,
+      data,
+    };
   const lines = issues?.map((issue) => `\n  ${issue.path.join('.')}: ${issue.message}`);
   const next = lines ? `Correct the arguments:${lines.join('')}` : (nextSteps[code] ?? NEXT_STEPS[code]);
   return { code, message, next: next ?? SEE_STATUS, data };

@@ -205,7 +205,11 @@ export function selectChoice(
     const near = all.filter((line) => line.startsWith(`${name.replace(/\.[^.]*$/, '')}.`));
     const lines = (near.length > 0 ? near : all).map((line) => `\n  ${line}`);
     const kinds = methods.length > 0 ? `@${kind} or @rpc` : `@${kind}`;
-    throw new UsageError(`there is no ${kinds} ${name}; choose one of:${lines.join('')}`);
+    const next =
+      lines.length > 0
+        ? `choose one of:${lines.join('')}`
+        : 'check the addresses, and list the services with `decoraft call`';
+    throw new UsageError(`there is no ${kinds} ${name}; ${next}`);
   }
   if (named.length > 1) {
     const groups = named.map(({ machine }) => machine.group).join(', ');

@@ -120,7 +120,9 @@ export function resolveAddresses(
   environment: Environment,
 ): { readonly listen: string; readonly advertise: string } {
   const { advertise, listen } = resolvePlacement({ ...options, id: 'server' }, environment);
-  return { listen, advertise: advertise! };
+  if (!isWildcard(advertise!)) return { listen, advertise: advertise! };
+  const message = `advertise (DECORAFT_ADVERTISE) must be an address at which others reach this server, got ${advertise}`;
+  throw new DecoraftError('InvalidArgument', `${message}; use a wildcard only in listen`);
 }
 
 /**

@@ -76,7 +76,8 @@ export async function startPlainServer(
   if (options.http) server.serveApi(API_PATH, http.handle);
   const close = async (): Promise<void> => {
     health?.drain();
-    await Promise.all([http.close(), server.close({ drainMs: shutdownTimeoutMs })]);
+    await http.close();
+    await server.close({ drainMs: shutdownTimeoutMs });
   };
   const checks = new StartChecks(server, logger, () => []);
   try {

@@ -184,33 +184,35 @@ const MIN_CUT_MS = 50;
  * Searches for a shorter run with the same failure: less time, fewer faults, fewer clients. The result is a
  * local minimum, not necessarily the shortest run.
  *
- * @param options Options of the failed run.
+ * @param options Options of the failed run. If they have a state of their own, pass a function that creates them.
  * @param failure The failure to reproduce.
  * @returns The failure of the shortest run found, with its own command, or `failure` if there is none.
  */
 export async function shrink(
-  options: SimulationOptions,
+  options: SimulationOptions | (() => SimulationOptions),
   failure: SimulationFailed,
   { limitMs = DEFAULT_LIMIT_MS, maxRuns = DEFAULT_MAX_RUNS }: ShrinkOptions = {},
 ): Promise<SimulationFailed> {
-  const search = new Search(options, failure, { maxRuns, untilMs: performance.now() + limitMs });
+  const createOptions = typeof options === 'function' ? options : () => options;
+  const search = new Search(createOptions, failure, { maxRuns, untilMs: performance.now() + limitMs });
   await search.run();
   return search.failure;
 }
 
 /** Keeps the shortest failing run so far, and tries to shorten it. */
 class Search {
-  #options: SimulationOptions;
+  readonly #createOptions: () => SimulationOptions;
+  #changes: Partial<SimulationOptions> = {};
   #failure: SimulationFailed;
   #runsLeft: number;
   readonly #untilMs: number;
 
   constructor(
-    options: SimulationOptions,
+    createOptions: () => SimulationOptions,
     failure: SimulationFailed,
     bounds: { readonly maxRuns: number; readonly untilMs: number },
   ) {
-    this.#options = options;
+    this.#createOptions = createOptions;
     this.#failure = failure;
     this.#runsLeft = bounds.maxRuns;
     this.#untilMs = bounds.untilMs;
@@ -218,6 +220,10 @@ class Search {
 
   get failure(): SimulationFailed {
     return this.#failure;
+  }
+
+  get #options(): SimulationOptions {
+    return { ...this.#createOptions(), ...this.#changes };
   }
 
   async run(): Promise<void> {
@@ -271,13 +277,12 @@ class Search {
   async #tryChanges(changes: Partial<SimulationOptions>): Promise<boolean> {
     if (!this.#canContinue) return false;
     this.#runsLeft -= 1;
-    const options = { ...this.#options, ...changes };
     try {
-      await simulateWith(options);
+      await simulateWith({ ...this.#options, ...changes });
       return false;
     } catch (error) {
       if (!(error instanceof SimulationFailed) || error.broken !== this.#failure.broken) return false;
-      this.#options = options;
+      this.#changes = { ...this.#changes, ...changes };
       this.#failure = error;
       return true;
     }

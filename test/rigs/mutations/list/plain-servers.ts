@@ -4,7 +4,7 @@ const SOURCES = 'packages/decoraft/src';
 const EVENTS = {
   test: 'test/node/plain-servers/events.test.ts',
   file: `${SOURCES}/toolkit/service/events.ts`,
-};
+} as const;
 
 /** The events of services, and the servers that have no group. */
 export const PLAIN_SERVERS: readonly Mutation[] = [
@@ -26,7 +26,7 @@ export const PLAIN_SERVERS: readonly Mutation[] = [
     ...EVENTS,
     name: 'plain servers: a withdrawn subscription continues',
     title: 'are checked again',
-    find: "this.#cancel('was withdrawn')",
+    find: "this.#fail(createRefusal('Unavailable', message))",
     replace: 'undefined',
   },
   {

@@ -315,7 +315,10 @@ export class HttpApi implements HttpHandlers {
       const service = { name: target.name, id: target.id! };
       const event = { service, method: operation.id, name: operation.name, args };
       const services = cluster.services.at({ getAddress: () => caller.address });
-      return { ...common, open: (signal) => followServiceEvents(services.subscribe(event, { signal })) };
+      return {
+        ...common,
+        open: (signal) => followServiceEvents(services.subscribe(event, { signal }), signal),
+      };
     }
     if (!target.group) {
       const open = (signal: AbortSignal) =>

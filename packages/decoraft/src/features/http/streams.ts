@@ -198,8 +198,13 @@ export async function* followQuery(
 }
 
 /** Yields no message first, so that the response confirms the subscription. */
-export async function* followServiceEvents(events: Subscription<unknown>): AsyncGenerator<Message[], void> {
-  await events.ready;
+export async function* followServiceEvents(
+  events: Subscription<unknown>,
+  signal: AbortSignal,
+): AsyncGenerator<Message[], void> {
+  await events.ready.catch((thrown: unknown) => {
+    if (!signal.aborted) throw thrown;
+  });
   yield [];
   yield* toMessages(events);
 }

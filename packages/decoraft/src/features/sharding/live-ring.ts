@@ -244,23 +244,25 @@ export class ShardRing extends LiveRing {
    * member that owns the key at that moment, and rejects with `Unavailable` if there is none. When that address
    * changes, a subscription has a gap: a loop throws `Unavailable`, and a callback subscribes at the new owner.
    *
-   * @throws DecoraftError `InvalidArgument` if the key is not a string.
+   * @param rank The position in {@link ownersOf}: 0 is the owner, and 1 the member that should keep the first copy.
+   * @throws DecoraftError `InvalidArgument` if the key is not a string, or the rank is not an integer from 0.
    */
-  node(key: string): ClusterNode {
+  node(key: string, rank = 0): ClusterNode {
     getSlot(key);
+    if (!Number.isSafeInteger(rank) || rank < 0) throw invalid(`rank must be an integer from 0, got ${rank}`);
     return new ClusterNode(this.#cluster, {
-      getAddress: () => this.#getAddress(key),
+      getAddress: () => this.#getAddress(key, rank),
       watch: (listener) => this.#addressListeners.add(listener),
     });
   }
 
-  #getAddress(key: string): string {
-    const { owner } = this.ownerOf(key);
+  #getAddress(key: string, rank: number): string {
+    const owner = rank === 0 ? this.ownerOf(key).owner : this.ownersOf(key, rank + 1).owners[rank];
     const member = owner === undefined ? undefined : this.#observer.member(owner);
     if (member) return member.address;
     throw new DecoraftError(
       'Unavailable',
-      `the ring of group ${this.#group} has no member; start a server that joins this group, and retry`,
+      `the ring of group ${this.#group} has no member${rank === 0 ? '' : ` for copy ${rank}`}; start a server that joins this group, and retry`,
     );
   }
 

@@ -22,6 +22,8 @@ const NO_ID = 0 as SubscriptionId;
 const MAX_UNREAD_EVENTS = 1_024;
 /** The clocks of client and server may drift apart by this fraction, without looking like a delay. */
 const MAX_DRIFT = 0.001;
+/** The usual delay of a batch counts as at most this, in case this process has stalled before it read the first. */
+const MAX_LATENCY_MS = 1_000;
 
 interface EventFeedOptions extends Pick<ServiceCallsOptions, 'clock' | 'closed' | 'cluster' | 'locator'> {
   /** Names the event in errors: `rooms.onMoved`. */
@@ -74,15 +76,16 @@ export class EventFeed implements SubscriptionFeed {
     void subscription.ended.then(stop);
     const confirm = async (): Promise<AsyncIterable<EventBatch>> => {
       const batches = await open(ended.signal);
+      const requestedMs = clock.monotonicMs();
       const first = await batches[Symbol.asyncIterator]().next();
       if (first.done) throw new DecoraftError('Unavailable', `${what}: the server has ended the stream`);
-      this.#measure(first.value);
+      this.#measure(first.value, Math.min(clock.monotonicMs(), requestedMs + MAX_LATENCY_MS));
       return batches;
     };
     const createTimeoutError = (): DecoraftError =>
       new DecoraftError(
         'Unavailable',
-        `${what}: no server confirmed it within ${timeoutMs} ms; subscribe again`,
+        `${what}: no server confirmed it within ${timeoutMs} ms; check the server and the event's admit(), and subscribe again`,
       );
     try {
       const batches = await withTimeout(clock, timeoutMs, confirm(), createTimeoutError, ended.signal);
@@ -132,9 +135,9 @@ export class EventFeed implements SubscriptionFeed {
   }
 
   /** Returns the time of this client after which the events of a batch are late. */
-  #measure({ timeMs }: EventBatch): number {
+  #measure({ timeMs }: EventBatch, arrivalMs = this.#options.clock.monotonicMs()): number {
     const driftMs = MAX_DRIFT * (timeMs - this.#batchTimeMs);
-    this.#offsetMs = Math.min(this.#offsetMs + driftMs, this.#options.clock.monotonicMs() - timeMs);
+    this.#offsetMs = Math.min(this.#offsetMs + driftMs, arrivalMs - timeMs);
     this.#batchTimeMs = timeMs;
     return timeMs + this.#offsetMs + MAX_EVENT_DELAY_MS;
   }

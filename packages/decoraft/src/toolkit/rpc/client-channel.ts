@@ -137,7 +137,8 @@ export class ClientChannel implements Channel, ChannelLoad {
       intervalMs: limits.keepAliveIntervalMs,
       timeoutMs: limits.keepAliveTimeoutMs,
       ping: () => this.#ping(),
-      onDead: (silentMs) => this.#fail(CloseCode.policyViolation, `the server was silent for ${silentMs} ms`),
+      onDead: (silentMs) =>
+        this.#fail(CloseCode.policyViolation, `the server was silent for ${Math.round(silentMs)} ms`),
     });
     if (hello.hasPulses) {
       const onMissed = (): void => this.#handleMissedPulse();

@@ -102,6 +102,13 @@ interface MethodBase {
    * @internal
    */
   readonly scheduling?: 'start' | 'none';
+  /**
+   * Set if the stream is a subscription to an event. An item that has waited for a congested connection for
+   * `maxDelayMs` ends the stream with the error.
+   *
+   * @internal
+   */
+  readonly subscription?: { readonly maxDelayMs: number; readonly createLateError: () => Error };
 }
 
 /** One payload in, one payload out. The payload is a view of the received message: copy it to keep it. */

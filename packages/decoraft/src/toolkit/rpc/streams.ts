@@ -116,8 +116,8 @@ export class StreamReceiver implements AsyncIterableIterator<Uint8Array, undefin
 
 /** Connects a {@link StreamSender} to its connection. */
 export interface StreamSenderPort {
-  /** Sends an item. Throws if it cannot be sent. */
-  item(payload: Uint8Array): void;
+  /** Sends an item, and returns a promise if that has to wait. Throws or rejects if it cannot be sent. */
+  item(payload: Uint8Array): Promise<void> | void;
   /**
    * Returns `undefined` if more may be written now; otherwise resolves when it may, or the connection has
    * ended.
@@ -209,7 +209,8 @@ export class StreamSender {
   async #sendNext(iterator: AsyncIterator<Uint8Array>): Promise<boolean> {
     const result = await iterator.next();
     if (result.done || this.#isStopped) return false;
-    this.#port.item(result.value);
+    const sending = this.#port.item(result.value);
+    if (sending) await sending;
     this.#creditBytes -= result.value.length + ITEM_OVERHEAD_BYTES;
     return true;
   }

@@ -1,10 +1,13 @@
 /** The `@sub` fields of services. Each subscription is one stream of the RPC layer, and ends with it. */
-import { createRefusal, type DecoraftError, onAbort } from '../base/index.js';
-import { canonicalKey, createSlowSubscriberError } from '../protocol/index.js';
+import { createRefusal, DecoraftError, onAbort } from '../base/index.js';
+import { canonicalKey, createSlowSubscriberError, encodeEventBatch } from '../protocol/index.js';
 import type { CallContext } from '../rpc/index.js';
 import { type Subscriber, Topic } from './topic.js';
 
 type Item = IteratorResult<Uint8Array, undefined>;
+
+/** Half of what a subscriber may lack, and of the default size of a message. */
+const MAX_EVENT_BYTES = 8 << 20;
 
 const END: Item = { done: true, value: undefined };
 
@@ -21,7 +24,17 @@ export class ServiceEvent {
 
   /** @param encode Returns the value. It is only called if there is a subscriber. */
   notify(parameters: readonly unknown[], encode: () => Uint8Array): void {
-    this.topics.get(canonicalKey(parameters))?.publish(encode());
+    const topic = this.topics.get(canonicalKey(parameters));
+    if (!topic) return;
+    const value = encode();
+    if (value.length > MAX_EVENT_BYTES) {
+      const problem = `the event has ${value.length} bytes, above the limit of ${MAX_EVENT_BYTES}`;
+      throw new DecoraftError(
+        'InvalidArgument',
+        `${this.where}: ${problem}; let the subscribers fetch it with a call`,
+      );
+    }
+    topic.publish(value);
   }
 
   /** @param admit Runs the service's check. Only `true` or `{ until }` admits the caller. */
@@ -44,7 +57,8 @@ class SubscriptionStream implements AsyncIterator<Uint8Array, undefined>, Subscr
   #opening: Promise<Item> | undefined;
   /** Set from the admission to the end. */
   #topic: Topic | undefined;
-  #overflow: DecoraftError | undefined;
+  /** Set if the server has ended the subscription. */
+  #error: DecoraftError | undefined;
   /** Settles the pending call of {@link next}. */
   #resolve: ((item: Item | Promise<Item>) => void) | undefined;
 
@@ -78,33 +92,45 @@ class SubscriptionStream implements AsyncIterator<Uint8Array, undefined>, Subscr
     if (this.#topic && !value) return;
     this.#resolve = undefined;
     if (value) resolve({ done: false, value });
-    else resolve(this.#overflow ? Promise.reject(this.#overflow) : END);
+    else resolve(this.#getEnd());
   }
 
   drop(): void {
-    this.#overflow = createSlowSubscriberError(this.#event.where);
-    this.#context.abort(this.#overflow);
+    this.#fail(createSlowSubscriberError(this.#event.where));
+  }
+
+  #fail(error: DecoraftError): void {
+    this.#error = error;
+    this.#context.abort(error);
+  }
+
+  #getEnd(): Item | Promise<never> {
+    return this.#error ? Promise.reject(this.#error) : END;
   }
 
   async #open(): Promise<Item> {
     const { topics, where } = this.#event;
     const { pass, principal, server, signal } = this.#context;
+    const requestedMs = server.clock.monotonicMs();
     pass.account?.acquire('serviceSubscriptions');
     onAbort(signal, () => this.#end());
     const verdict = await this.#admit();
     const until: unknown = (verdict as { until?: unknown } | undefined)?.until;
     if (until instanceof AbortSignal) {
-      const stopListening = onAbort(until, () => this.#cancel('was withdrawn'));
+      const message = `the signal that admit() of ${where} returned has aborted; subscribe again`;
+      const stopListening = onAbort(until, () => this.#fail(createRefusal('Unavailable', message)));
       onAbort(signal, stopListening);
     } else if (verdict !== true) {
       const message = `${JSON.stringify(principal.id)} may not subscribe to ${where} with these parameters: its admit() refused it`;
       throw createRefusal('PermissionDenied', message);
     }
-    if (signal.aborted) return END;
+    if (signal.aborted) return this.#getEnd();
     // Otherwise a user's subscriptions would use up the quota for its calls.
     pass.setIdle(true);
     this.#topic = topics.getOrInsertComputed(this.#key, () => new Topic(server));
-    return { done: false, value: this.#topic.add(this) };
+    this.#topic.add(this);
+    // The client compares this time with that of its request, so it must not include the time of `admit`.
+    return { done: false, value: encodeEventBatch({ timeMs: requestedMs, values: [] }) };
   }
 
   #refuse(thrown: unknown): never {

@@ -21,6 +21,8 @@ import {
   type Schema,
   type ServiceMethod,
   type ServiceTable,
+  createSlowSubscriberError,
+  MAX_EVENT_DELAY_MS,
 } from '../protocol/index.js';
 import { type CallContext, decodeValue, encodeValue, type Method, Refusal } from '../rpc/index.js';
 import {
@@ -362,8 +364,10 @@ function createMethod(procedure: Procedure): Method {
         const args = read(call, payload);
         return event.subscribe(args, call, () => admit(procedure, args, call));
       };
+      const createLateError = (): Error => createSlowSubscriberError(procedure.where);
+      const subscription = { maxDelayMs: MAX_EVENT_DELAY_MS, createLateError };
       // Other callers cause the events, so a subscriber neither pays for them nor waits for its turn.
-      return { ...common, kind: 'stream', scheduling: 'start', handle };
+      return { ...common, kind: 'stream', scheduling: 'start', subscription, handle };
     }
     default:
       return unreachable(kind);

@@ -63,11 +63,10 @@ export class Topic {
     return this.#nextBatches.size === 0;
   }
 
-  /** Returns the batch that confirms the subscription. The subscriber receives only later events. */
-  add(subscriber: Subscriber): Uint8Array {
+  /** The subscriber receives only later events. */
+  add(subscriber: Subscriber): void {
     if (!this.#newest.isEmpty) this.#seal();
     this.#nextBatches.set(subscriber, this.#newest);
-    return encodeEventBatch({ timeMs: this.#server.clock.monotonicMs(), values: [] });
   }
 
   remove(subscriber: Subscriber): void {

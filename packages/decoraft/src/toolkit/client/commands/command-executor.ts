@@ -500,7 +500,13 @@ export class CommandExecutor {
     return retryCall(
       this.#options.ports,
       {},
-      (attempt) => this.#proposeOnce(proposal, attempt),
+      (attempt) =>
+        this.#proposeOnce(proposal, attempt).catch((thrown: unknown) => {
+          // The commands that wait for a session may time out first, and must then name the cause.
+          if (!this.#pipeline)
+            for (const command of this.#queue.toArray()) command.lastError = DecoraftError.from(thrown);
+          throw thrown;
+        }),
       (outcome) => createCommandError('open session', {}, outcome),
     );
   }

@@ -181,7 +181,10 @@ export function createNotHostedError(nodes: NodeRouter, address: string, cause: 
   nodes.doubtLeader(address);
   nodes.noteSilent(address);
   const data = { appended: false };
-  return new DecoraftError('Unavailable', `${address} does not host the group`, { cause, data });
+  return new DecoraftError('Unavailable', `${address} does not host the group, or is a plain server`, {
+    cause,
+    data,
+  });
 }
 
 /**

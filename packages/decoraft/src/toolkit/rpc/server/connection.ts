@@ -469,7 +469,7 @@ export class ServerConnection implements ConnectionEvents {
       timeoutMs: limits.keepAliveTimeoutMs,
       ping: () => writeBare(this.#batcher, 'ping'),
       pulse: this.#hasPulses ? () => this.#sendPulse() : undefined,
-      onDead: (silentMs) => this.end(CloseCode.policyViolation, `silent for ${silentMs} ms`),
+      onDead: (silentMs) => this.end(CloseCode.policyViolation, `silent for ${Math.round(silentMs)} ms`),
     });
     this.#sendHello(identified, {
       principalId: token ? identified.caller?.principal.id : undefined,

@@ -697,7 +697,8 @@ function admit(pass: Pass, { fullName, method, service }: RegisteredMethod, payl
     }
   };
   try {
-    pass.admit(method.access, { kind: 'rpc', target: service, method: method.name }, readArguments);
+    const kind = method.subscription ? 'sub' : 'rpc';
+    pass.admit(method.access, { kind, target: service, method: method.name }, readArguments);
   } catch (refusal) {
     pass.end();
     throw refusal;

@@ -110,7 +110,8 @@ export function compact(payload: Uint8Array): Uint8Array {
 
 /** Connects a response stream to its connection. */
 interface ResponseStreamPort {
-  item(payload: Uint8Array): void;
+  /** See {@link StreamSenderPort.item}. */
+  item(payload: Uint8Array): Promise<void> | void;
   end(): void;
   fail(thrown: unknown): void;
   /** See {@link StreamSenderPort.whenWritable}. */
@@ -207,23 +208,47 @@ async function respondWithStream(
   const { creditBytes, requestId } = frame;
   const holder = open.call.pass.account?.holder;
   let lastItemBytes = 0;
+  const send = (item: Uint8Array): void => {
+    responses.send('item', requestId, item);
+    open.counts.sentItems += 1;
+    // A method that schedules its own items pushes them, so other users may have caused them.
+    if (method.scheduling) return;
+    responses.charge(item);
+    // A generator keeps its last item until it yields the next.
+    holder?.add(item.length - lastItemBytes);
+    lastItemBytes = item.length;
+  };
   open.stream = new ResponseStream(creditBytes, {
-    item(item) {
-      responses.send('item', requestId, item);
-      open.counts.sentItems += 1;
-      // A method that schedules its own items pushes them, so other users may have caused them.
-      if (method.scheduling) return;
-      responses.charge(item);
-      // A generator keeps its last item until it yields the next.
-      holder?.add(item.length - lastItemBytes);
-      lastItemBytes = item.length;
-    },
+    item: (item) =>
+      method.subscription && whenWritable() ? sendInTime(options, () => send(item)) : send(item),
     end: () => responses.end(requestId),
     fail: (thrown) => responses.fail(requestId, thrown, open.fullName),
     whenWritable,
   });
   await open.stream.run(method.scheduling ? handle : () => produceInTurns(handle(), options));
   holder?.release(lastItemBytes);
+}
+
+/**
+ * Subscriptions ask for their next item long before it exists. Without this wait, one event for each of them would
+ * exceed the buffer of their connection, and close it.
+ */
+async function sendInTime(
+  { isPending, method, open, whenWritable }: StreamRunOptions,
+  send: () => void,
+): Promise<void> {
+  const { createLateError, maxDelayMs } = method.subscription!;
+  const late = Promise.withResolvers<never>();
+  const timer = open.call.server.clock.after(maxDelayMs, () => late.reject(createLateError()));
+  try {
+    while (isPending()) {
+      const writable = whenWritable();
+      if (!writable) return send();
+      await Promise.race([writable, late.promise]);
+    }
+  } finally {
+    timer.cancel();
+  }
 }
 
 const getSource = ({ call }: ActiveStream): string | number => call.pass.account?.id ?? call.connection.id;

@@ -7,7 +7,7 @@ export interface Notifier<Value> {
    * has been applied. A service may call this at any time, and only reaches the subscribers of its own server.
    *
    * @throws DecoraftError `InvalidArgument` for a machine outside of a command, for a service that no server has
-   *   registered, and if `value` cannot be encoded.
+   *   registered, and if `value` cannot be encoded. The value of a service may have up to 8 MiB.
    */
   notify(value: Value): void;
 }
