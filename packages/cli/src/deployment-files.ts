@@ -11,9 +11,10 @@ const MAX_SERVICE_CHARACTERS = 40;
 
 /**
  * Some lines of a template begin with conditions. `#web` needs a project with a web server. `#first` is for the unit of
- * a host's first node, `#further` for that of its other nodes, and `#several` needs such nodes. `#npm` and `#pnpm` name the package manager.
+ * a host's first node, `#further` for that of its other nodes, `#several` needs such nodes, and `#single` none.
+ * `#npm` and `#pnpm` name the package manager.
  */
-const CONDITIONAL_LINE = /^((?:#(?:web|first|further|several|npm|pnpm)\b ?)+)(.*\r?\n)/gm;
+const CONDITIONAL_LINE = /^((?:#(?:web|first|further|several|single|npm|pnpm)\b ?)+)(.*\r?\n)/gm;
 
 /**
  * Returns the files that deploy a package, by path.
@@ -34,7 +35,7 @@ export function readDeploymentFiles(
   const hasSeveral = values['instances'] !== '';
   const files = new Map<string, string>();
   const add = (path: string, template: string, unit?: 'first' | 'further'): void => {
-    const met = [servesPage && 'web', hasSeveral && 'several', unit, manager];
+    const met = [servesPage && 'web', hasSeveral ? 'several' : 'single', unit, manager];
     const text = read(template).replaceAll(CONDITIONAL_LINE, (_, conditions: string, line: string) =>
       conditions.match(/\w+/g)!.every((condition) => met.includes(condition)) ? line : '',
     );
@@ -55,6 +56,7 @@ export function readDeploymentFiles(
   if (platforms.includes('systemd')) {
     add(`${service}.service`, 'systemd/_unit.service', 'first');
     if (hasSeveral) add(`${service}@.service`, 'systemd/_unit.service', 'further');
+    if (hasSeveral) add(`${service}.target`, 'systemd/_host.target');
     if (servesPage) add(`${service}.caddy`, 'systemd/_proxy.caddy');
   }
   return files;

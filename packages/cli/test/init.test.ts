@@ -254,7 +254,7 @@ describe('decoraft init', () => {
     const ids: string[] = [];
     const upstreams: string[] = [];
     for (const hostName of ['a', 'b', 'c']) {
-      const nodes = readHost(workspace.path('shop.service'), hostName);
+      const nodes = readHost(workspace.path('shop.target'), hostName);
       for (const { variables, volumePath } of nodes) {
         const { address, id } = resolveNode(variables, hostName);
         ids.push(id);
@@ -269,6 +269,18 @@ describe('decoraft init', () => {
     expect(workspace.read('shop.service').match(/[\w-]+(?==[^=,]+:21\d\d)/g)).toEqual(ids);
     expect(workspace.read('shop.caddy').match(/\S+:30\d\d/g)).toEqual(upstreams);
     expect(new Set(upstreams).size).toBe(36);
+  });
+
+  test('ties each node of a host to the target, and to no other node, whose crash would restart it', async () => {
+    const workspace = new Workspace({ 'package.json': '{}' });
+    await workspace.run('init', ...HOSTS, '--nodes-per-host', '3');
+    for (const unit of ['shop.service', 'shop@.service'])
+      expect(workspace.read(unit).match(/^\w+=.*\.(service|target)$/gm)).toEqual([
+        'Wants=network-online.target',
+        'PartOf=shop.target',
+        'After=network-online.target',
+      ]);
+    expect(workspace.read('shop.target')).toContain('WantedBy=multi-user.target');
   });
 
   test('neither keeps nor replaces a unit with other hosts', async () => {

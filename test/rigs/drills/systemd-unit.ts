@@ -9,7 +9,7 @@ export interface Unit {
   describe(ordinal: number, addresses: readonly string[]): Instance;
 }
 
-type Service = Pick<Instance, 'command' | 'variables' | 'volumePath'> & { readonly wants: readonly string[] };
+type Service = Pick<Instance, 'command' | 'variables' | 'volumePath'>;
 
 function readService(path: string, hostName: string, instance = ''): Service {
   const lines = readFileSync(path, 'utf8').replaceAll('%H', hostName).replaceAll('%i', instance).split('\n');
@@ -21,18 +21,16 @@ function readService(path: string, hostName: string, instance = ''): Service {
       findValues('Environment').map((line) => line.split(/=(.*)/, 2) as [string, string]),
     ),
     volumePath: `/var/lib/${findValues('StateDirectory').join()}`,
-    wants: findValues('Wants').flatMap((line) => line.split(' ')),
   };
 }
 
-/** Returns all nodes that a start of this unit runs on a host, the unit's own first. */
-export function readHost(path: string, hostName: string): readonly Service[] {
-  const first = readService(path, hostName);
-  const further = first.wants.flatMap((unit) => {
-    const [, prefix, instance] = /^(.+@)(.+)\.service$/.exec(unit) ?? [];
-    return prefix ? readService(join(dirname(path), `${prefix}.service`), hostName, instance) : [];
+/** Returns all nodes that a start of this target runs on a host. */
+export function readHost(targetPath: string, hostName: string): readonly Service[] {
+  const [, units = ''] = /^Wants=(.*)/m.exec(readFileSync(targetPath, 'utf8')) ?? [];
+  return units.split(' ').map((unit) => {
+    const instance = /@(.+)\./.exec(unit)?.[1];
+    return readService(join(dirname(targetPath), unit.replace(/@.+\./, '@.')), hostName, instance);
   });
-  return [first, ...further];
 }
 
 export function readUnit(path: string, secret: string): Unit {

@@ -56,7 +56,8 @@ export const removeCommand = defineClusterCommand({
 });
 
 export const transferCommand = defineClusterCommand({
-  description: 'Makes a voter the leader: by default, the most up-to-date other one.',
+  description:
+    'Makes a voter the leader: by default, the other one that can serve first. Refuses one that is behind.',
   define: (command) => command.argument('[id]'),
   run: withAdmin(async (admin, invocation) => {
     const [to] = invocation.positionals;

@@ -42,6 +42,7 @@ import {
 import type { NodeOptions, PlainServerOptions } from './options.js';
 import { type PlainServer, startPlainServer } from './plain-server.js';
 import { offerProgram } from './program.js';
+import { rethrowRefusal } from './refusals.js';
 import { assertSafeguards, listDropped, listSafeguards } from './safeguards.js';
 import { closeOnSignal, type Shutdown } from './signals.js';
 
@@ -69,9 +70,11 @@ export function startNode(options: PlainServerOptions): Promise<PlainServer>;
  *   layout that this build cannot read.
  */
 export function startNode(options: NodeOptions): Promise<DecoraftNode>;
-export async function startNode(
-  options: NodeOptions | PlainServerOptions,
-): Promise<DecoraftNode | PlainServer> {
+export function startNode(options: NodeOptions | PlainServerOptions): Promise<DecoraftNode | PlainServer> {
+  return start(options).catch(rethrowRefusal);
+}
+
+async function start(options: NodeOptions | PlainServerOptions): Promise<DecoraftNode | PlainServer> {
   const simulated = simulation.findHost();
   // The options may be missing if the caller has bypassed the types.
   if (options?.machines === false) {

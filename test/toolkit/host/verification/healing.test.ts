@@ -213,7 +213,7 @@ describe('accepting a state', () => {
     offer.mockRestore();
     expect(listDiverged()).toEqual(IDS);
     const elected = IDS.map((id) => cluster.node(id).groupStatus.node!).find(({ isElected }) => isElected)!;
-    await cluster.during(elected.leadership.transfer('b', { allowsSick: true }));
+    await cluster.during(elected.leadership.transfer('b', { force: true }));
 
     const addresses = IDS.map((id) => cluster.address(id));
     const admin = new ClusterAdmin({ addresses, clock: cluster.clock, transport: cluster.network });

@@ -10,11 +10,16 @@ const MAX_UNAPPLIED_ENTRIES = 64;
 const DEFERRED_TIMEOUTS = 4;
 
 /**
- * Whether this server has many committed entries left to apply, as after a restart. As the leader it could
- * not answer any command until it has finished, so it lets the others campaign first.
+ * Whether this server has much left to apply. As the leader it could not answer any command until it has finished,
+ * so it lets the others campaign first. The count covers a restart, after which the driver may know no leader's state.
  */
-export function isCatchingUp({ log }: RaftState): boolean {
-  return log.committed - log.applied > MAX_UNAPPLIED_ENTRIES;
+export function isCatchingUp({ isBehind, log }: RaftState): boolean {
+  return isBehind || log.committed - log.applied > MAX_UNAPPLIED_ENTRIES;
+}
+
+/** A server that is behind must neither refuse its vote to one that is ready, nor claim the lead from it. */
+function getPriority({ isBehind, settings }: RaftState): number {
+  return isBehind ? 0 : settings.priority;
 }
 
 /**
@@ -83,7 +88,7 @@ function campaignForPreVotes(state: RaftState): void {
       ...envelope,
       lastIndex,
       lastTerm,
-      priority: state.settings.priority,
+      priority: getPriority(state),
     });
   }
   // A pre-vote is not a promise, so it counts before anything is durable.
@@ -99,7 +104,7 @@ function campaignForVotes(state: RaftState, transfer: boolean): void {
   becomeCandidate(state);
   const { index: lastIndex, term: lastTerm } = state.log.last;
   for (const to of otherVoters(state)) {
-    const envelope = { ...createEnvelope(state, to), priority: state.settings.priority };
+    const envelope = { ...createEnvelope(state, to), priority: getPriority(state) };
     state.responses.push({ kind: 'vote-request', ...envelope, lastIndex, lastTerm, transfer });
   }
 }
@@ -180,8 +185,9 @@ function isVoteFree({ leader, vote }: RaftState, candidate: NodeId): boolean {
  * Whether this voter should lead instead: it has a higher priority than the candidate and a log that is at
  * least as up-to-date. Never during a leadership transfer.
  */
-function shouldLeadInstead({ id, log, settings, tracker }: RaftState, candidate: VoteRequest): boolean {
-  if (candidate.transfer || settings.priority <= candidate.priority || !tracker.isVoter(id)) return false;
+function shouldLeadInstead(state: RaftState, candidate: VoteRequest): boolean {
+  const { id, log, tracker } = state;
+  if (candidate.transfer || getPriority(state) <= candidate.priority || !tracker.isVoter(id)) return false;
   const { index: lastIndex, term: lastTerm } = log.last;
   const { lastIndex: otherIndex, lastTerm: otherTerm } = candidate;
   return lastTerm > otherTerm || (lastTerm === otherTerm && lastIndex >= otherIndex);
@@ -195,13 +201,10 @@ function shouldLeadInstead({ id, log, settings, tracker }: RaftState, candidate:
  * these the one with the highest priority. Its log is strictly newer than all older logs, and no server with
  * an equal log has a higher priority.
  */
-function isEligible(
-  { log, settings }: RaftState,
-  candidate: VoteRequest | PreVoteRequest,
-  isTransfer: boolean,
-): boolean {
+function isEligible(state: RaftState, candidate: VoteRequest | PreVoteRequest, isTransfer: boolean): boolean {
+  const { log } = state;
   const last = { index: candidate.lastIndex, term: candidate.lastTerm };
   if (!log.isUpToDate(last)) return false;
   const isEqual = log.last.index === last.index && log.last.term === last.term;
-  return isTransfer || !isEqual || settings.priority <= candidate.priority;
+  return isTransfer || !isEqual || getPriority(state) <= candidate.priority;
 }

@@ -80,5 +80,5 @@ function findChange(node: RaftNode, goal: Goal, isReady: (id: string) => boolean
   if (change.kind !== 'transfer') return change;
   // A member whose disk hangs in an election sends no reports. Each further transfer would hold up commands.
   const successor = node.members.findByName(change.to)?.id ?? change.to;
-  return node.health.getCondition(successor) === 'well' ? change : { kind: 'wait' };
+  return node.health.successors.getReadiness(successor) === 'ready' ? change : { kind: 'wait' };
 }

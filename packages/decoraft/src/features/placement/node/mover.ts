@@ -41,7 +41,7 @@ export class Mover {
     if (!hasLeftMain && !this.#hasWork(group, node)) return;
     this.#busy.add(group);
     void this.#changes
-      .run(() => (hasLeftMain ? this.#handOver(group, node) : this.#move(group, node)))
+      .run(() => (hasLeftMain ? this.#handOver(node) : this.#move(group, node)))
       .catch((thrown: unknown) =>
         group.ports.logger.log('debug', 'could not move the group; retrying', {
           reason: getErrorMessage(thrown),
@@ -64,14 +64,13 @@ export class Mover {
   }
 
   /** A node outside of `main` no longer receives the table, so its groups need another leader to move. */
-  async #handOver(group: GroupStatus, node: RaftNode): Promise<void> {
+  async #handOver(node: RaftNode): Promise<void> {
     // Without the nodes that were removed earlier, which would hand the group back.
     const members = new Set(this.#view.main.members.map(({ id }) => id));
-    const candidates = node.voters.filter((id) => id !== node.id && members.has(getNodeName(id)));
-    if (candidates.length === 0) return;
-    const ready = await findReadyMembers(node, group.ports);
-    const successor = candidates.find((id) => ready.has(id));
-    if (successor !== undefined) await node.leadership.transfer(successor);
+    const { successors } = node.health;
+    const successor = successors.list().find(({ id }) => members.has(getNodeName(id)));
+    if (successor && successors.getReadiness(successor.id) === 'ready')
+      await node.leadership.transfer(successor.id);
   }
 
   async #move(group: GroupStatus, node: RaftNode): Promise<void> {

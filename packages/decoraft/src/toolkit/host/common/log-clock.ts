@@ -54,11 +54,11 @@ const MAX_SLOW_DOWN = 0.01;
  * - The leader corrects drift by slewing towards the majority's wall clocks, never by a step. Only an operator
  *   causes a step: see `LogTimeKeeper`.
  *
- * All clocks are stored as offsets from this node's monotonic clock.
+ * All clocks are stored as offsets from this node's monotonic clock, which must count a sleep: see `BootClock`.
  */
 export class LogClock {
   readonly #node: LogClockNode;
-  readonly #clock: Clock;
+  readonly #clock: Pick<Clock, 'monotonicMs' | 'now'>;
   readonly #logger: Logger;
   /** Wall clocks of all members and of this node, by ID. */
   readonly #wallOffsetsMs = new Map<string, number>();
@@ -68,7 +68,7 @@ export class LogClock {
   /** Monotonic time and own wall clock at the last {@link maintain}. */
   #checked: { readonly atMs: number; readonly wallOffsetMs: number };
 
-  constructor(node: LogClockNode, clock: Clock, logger: Logger) {
+  constructor(node: LogClockNode, clock: Pick<Clock, 'monotonicMs' | 'now'>, logger: Logger) {
     this.#node = node;
     this.#clock = clock;
     this.#logger = logger;

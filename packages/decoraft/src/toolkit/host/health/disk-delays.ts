@@ -18,7 +18,7 @@ export interface DiskDelaysOptions {
   readonly node: NodeView;
   readonly log: Pick<LogStore, 'append' | 'hardState'>;
   readonly writeCounts: WriteCounts;
-  readonly settings: Pick<HostSettings, 'tickMs'>;
+  readonly settings: Pick<HostSettings, 'heartbeatTicks' | 'tickMs'>;
   readonly electionTimeoutMs: number;
   /** Stops the node. */
   readonly fail: (error: unknown) => void;

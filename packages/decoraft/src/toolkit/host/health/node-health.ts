@@ -6,11 +6,13 @@
  *
  * - A node is *sick* if its disk is full, or much slower than those of its peers. It hands over its leadership,
  *   receives none, and lets the others campaign first.
- * - A follower *lags* if it takes too long to apply what its leader has applied. Its readers go elsewhere.
+ * - A node is *behind* if its state is half a second older than the last leader's. It only leads if no ready voter
+ *   can, and then hands over to the first that is ready: see `successors.ts`.
+ * - A follower *lags* if it takes much longer to apply what its leader has applied. Its readers go elsewhere.
  *
- * A node that has diverged is treated as both, for exactly as long: see `verification/`.
+ * A node that has diverged is treated as sick and lagging, for exactly as long: see `verification/`.
  *
- * Both are comparisons, so equally slow disks or links change nothing. `disk-delays.ts` measures, Raft's messages
+ * All are comparisons, so equally slow disks or links change nothing. `disk-delays.ts` measures, Raft's messages
  * carry the results, and `sickness.ts` decides when a node is well again.
  *
  * Not judged: the time that a leader spends in calls, because its followers run them later and would be as slow.
@@ -23,6 +25,8 @@ import type { AddressedMessage, HealthReport } from '../peers/raft-messages.js';
 import { DiskDelays, type DiskDelaysOptions } from './disk-delays.js';
 import { Lag } from './lag.js';
 import { Sickness, type Symptom } from './sickness.js';
+import { StateAge } from './state-age.js';
+import { type Readiness, Successors } from './successors.js';
 
 /** A write is late at this multiple of the peers' delay. A new segment needs several flushes. */
 const LATE_FACTOR = 4;
@@ -30,6 +34,8 @@ const LATE_FACTOR = 4;
 const MAX_LATENESS = 2;
 /** The election timeouts for which rows may wait. A healthy engine also stalls them, for its compactions. */
 const MAX_ROW_STALL = 4;
+/** A node is behind if its state is older than this, and than the ticks of two heartbeats. */
+const MAX_AGE_MS = 500;
 
 const DESCRIPTIONS: Readonly<Record<Symptom, string>> = {
   'slow-log': 'its disk hangs, or is much slower than those of the other nodes',
@@ -44,7 +50,7 @@ interface PeerHealth extends HealthReport {
 }
 
 interface NodeHealthOptions extends DiskDelaysOptions {
-  readonly raft: Pick<Raft, 'deferCampaigns'>;
+  readonly raft: Pick<Raft, 'deferCampaigns' | 'reportBehind'>;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly service: number;
@@ -57,12 +63,15 @@ interface NodeHealthOptions extends DiskDelaysOptions {
 
 /** Compares one replica with its peers, and keeps leadership away from it while it is sick. */
 export class NodeHealth {
+  readonly successors: Successors;
   readonly #options: NodeHealthOptions;
   readonly #disk: DiskDelays;
   readonly #sickness: Sickness;
   /** The reports of the last election timeout. */
   readonly #peers = new Map<string, PeerHealth>();
   readonly #applyLag = new Lag();
+  readonly #stateAge: StateAge;
+  readonly #maxAgeMs: number;
   /** The delay from which a write is late. Stays while no peer reports. */
   #lateMs = Infinity;
   /** The time that the writes since the last punctual one have lost. */
@@ -74,6 +83,10 @@ export class NodeHealth {
     this.#options = options;
     this.#disk = new DiskDelays(options);
     this.#sickness = new Sickness(options.electionTimeoutMs);
+    const { node, settings } = options;
+    this.#stateAge = new StateAge(() => node.replica.appliedIndex);
+    this.#maxAgeMs = Math.max(MAX_AGE_MS, 2 * settings.heartbeatTicks * settings.tickMs);
+    this.successors = new Successors({ node, reports: this.#peers, maxQuietMs: this.#maxAgeMs });
   }
 
   get isSick(): boolean {
@@ -107,13 +120,14 @@ export class NodeHealth {
 
   /** The part of this node's messages by which its peers judge it and themselves. */
   get report(): HealthReport {
-    return { isSick: this.#avoidsLeadership, diskDelayMs: this.#disk.recentMs };
+    return { isSick: this.#avoidsLeadership, behindMs: this.#behindMs, diskDelayMs: this.#disk.recentMs };
   }
 
-  receive({ health, message, settled = 0 }: AddressedMessage): void {
+  receive({ clocks, health, message, settled = 0 }: AddressedMessage): void {
     if (!health) return;
-    const { diskDelayMs, isSick } = health;
-    this.#peers.set(message.from, { diskDelayMs, isSick, settled, ageMs: 0 });
+    const { behindMs, diskDelayMs, isSick } = health;
+    this.#peers.set(message.from, { behindMs, diskDelayMs, isSick, settled, ageMs: 0 });
+    if (clocks && settled > 0) this.#stateAge.receive(settled, clocks.logMs);
   }
 
   /** Keeps leadership away from this node until it stops, although it is well. */
@@ -139,8 +153,15 @@ export class NodeHealth {
     if (symptom) this.#handleSymptom(symptom);
     else if (this.isSick) this.#recover();
     raft.deferCampaigns(this.#avoidsLeadership);
-    const shouldHandOver = symptom !== undefined || hasDiverged();
-    if (shouldHandOver && node.isElected && !this.#isHandingOver) void this.#maybeHandOver(symptom);
+    raft.reportBehind(this.#behindMs > 0);
+    if (!node.isElected || this.#isHandingOver) return;
+    if (symptom !== undefined || hasDiverged()) void this.#maybeHandOver(symptom, ['ready', 'behind']);
+    else if (this.#behindMs > 0) void this.#maybeHandOver(undefined, ['ready']);
+  }
+
+  get #behindMs(): number {
+    const { ms } = this.#stateAge;
+    return ms > this.#maxAgeMs ? ms : 0;
   }
 
   get #avoidsLeadership(): boolean {
@@ -210,10 +231,10 @@ export class NodeHealth {
     logger.log('info', 'the disk of this node works again, so it may lead');
   }
 
-  async #maybeHandOver(symptom: Symptom | undefined): Promise<void> {
+  async #maybeHandOver(symptom: Symptom | undefined, accepted: readonly Readiness[]): Promise<void> {
     const { logger, pacer, service, transfer } = this.#options;
-    const [successor] = this.#listSuccessors();
-    if (!successor) return;
+    const [successor] = this.successors.list();
+    if (!successor || !accepted.includes(this.successors.getReadiness(successor.id))) return;
     // A node that cannot write its log cannot vote, so the others must be a majority without it.
     if (symptom === 'slow-log' && this.#countVotes(successor) < this.#quorum) return;
     if (pacer?.hasTurn(service) === false) return;
@@ -222,7 +243,7 @@ export class NodeHealth {
       await transfer(successor.id);
     } catch (thrown) {
       const reason = getErrorMessage(thrown);
-      logger.log('debug', 'no voter has taken over from this sick leader; retrying', { reason });
+      logger.log('debug', 'no voter has taken over from this leader; retrying', { reason });
     } finally {
       this.#isHandingOver = false;
     }
@@ -236,13 +257,5 @@ export class NodeHealth {
       return condition === 'well' || (condition === 'sick' && match >= successor.match);
     };
     return progress.filter((peer) => configuration.voters.includes(peer.id) && canVote(peer)).length;
-  }
-
-  /** Returns the other voters that are well, the longest log first. */
-  #listSuccessors(): readonly PeerStatus[] {
-    const { configuration, progress } = this.#options.node.status();
-    return progress
-      .filter(({ id }) => configuration.voters.includes(id) && this.getCondition(id) === 'well')
-      .toSorted((left, right) => right.match - left.match);
   }
 }

@@ -1,16 +1,22 @@
-import { DecoraftError } from '../../base/index.js';
-import { NO_NODE, nodeId, type NodeId, type Raft, type Ready } from '../../raft/index.js';
+import { DecoraftError, sleep } from '../../base/index.js';
+import { NO_NODE, nodeId, type Raft, type Ready } from '../../raft/index.js';
 import { createClosedError } from '../common/errors.js';
 import type { NodeState } from '../common/node-view.js';
 import { getElectionTimeoutMs } from '../common/settings.js';
+import type { Successors } from '../health/successors.js';
 import type { RaftNodeOptions } from './node-options.js';
+
+const OBSTACLES = {
+  sick: 'its disk is full or slow, or it has diverged; choose another voter, or retry when it has recovered',
+  behind:
+    'it is behind, and commands would wait until it has caught up; choose another voter, or retry later',
+} as const;
 
 interface LeadershipParts {
   readonly raft: Raft;
   readonly turnSoon: () => void;
   readonly isStopped: () => boolean;
-  /** Whether another member has reported that it should not lead. */
-  readonly isSick: (id: NodeId) => boolean;
+  readonly getSuccessors: () => Successors;
   readonly hasDiverged: () => boolean;
   /** Called when Raft has made this node the leader. */
   readonly elected: (term: number) => void;
@@ -79,15 +85,20 @@ export class Leadership {
   }
 
   /**
-   * Transfers leadership to `to`, by default to the most up-to-date voter. Resolves when this node no longer
-   * leads.
+   * Transfers leadership to `to`, by default to the voter that can serve first. Resolves when this node no
+   * longer leads.
    *
-   * Rejects with `InvalidArgument` if the node cannot lead, and with `Unavailable` if it is sick or does not
-   * take over in time.
+   * Rejects with `InvalidArgument` if the node cannot lead or, without `force`, is sick or stays behind. Rejects
+   * with `Unavailable` if it does not take over in time.
    */
-  async transfer(to?: string, { allowsSick = false } = {}): Promise<void> {
+  async transfer(to?: string, { force = false } = {}): Promise<void> {
+    const named = to && (this.#options.group.members.findByName(to)?.id ?? to);
+    const isChecked = named !== undefined && !force;
+    if (isChecked && this.#parts.getSuccessors().getReadiness(named) === 'behind')
+      await this.#untilCaughtUp(named);
     if (this.#parts.isStopped()) throw createClosedError();
-    const ended = this.#begin(to && (this.#options.group.members.findByName(to)?.id ?? to), allowsSick);
+    if (isChecked) this.#assertReady(named);
+    const ended = this.#begin(named);
     this.#parts.turnSoon();
     await ended;
   }
@@ -117,18 +128,29 @@ export class Leadership {
     this.#parts.changed(next, before);
   }
 
-  async #begin(to: string | undefined, allowsSick: boolean): Promise<void> {
-    const { id, role } = this.#parts.raft.status();
-    const transferee = to === undefined ? this.#findMostUpToDate(id) : nodeId(to);
-    if (transferee === undefined) {
-      throw new DecoraftError('InvalidArgument', 'cannot transfer leadership: there is no other voter');
+  /** A node that has just started or joined is behind for a moment, so this waits for up to an election timeout. */
+  async #untilCaughtUp(id: string): Promise<void> {
+    const { ports, settings } = this.#options;
+    for (let ticks = 0; ticks < settings.electionTicks; ticks++) {
+      if (this.#parts.getSuccessors().getReadiness(id) !== 'behind') return;
+      await sleep(ports.clock, settings.tickMs);
     }
-    if (to !== undefined && !allowsSick && this.#parts.isSick(transferee)) {
-      const message = `${transferee} cannot be made leader, because its disk is full or slow, or it has diverged`;
+  }
+
+  #assertReady(id: string): void {
+    const readiness = this.#parts.getSuccessors().getReadiness(id);
+    if (readiness === 'sick' || readiness === 'behind')
       throw new DecoraftError(
         'InvalidArgument',
-        `${message}; choose another voter, or retry when it has recovered`,
+        `${id} cannot be made leader, because ${OBSTACLES[readiness]}`,
       );
+  }
+
+  async #begin(to: string | undefined): Promise<void> {
+    const { id, role } = this.#parts.raft.status();
+    const transferee = to === undefined ? this.#parts.getSuccessors().list()[0]?.id : nodeId(to);
+    if (transferee === undefined) {
+      throw new DecoraftError('InvalidArgument', 'cannot transfer leadership: there is no other voter');
     }
     const result = this.#parts.raft.transferLeadership(transferee);
     if (!result.ok) {
@@ -158,17 +180,5 @@ export class Leadership {
       timer.cancel();
       this.#waiting.delete(ended);
     }
-  }
-
-  /** Returns the most up-to-date other voter, preferring those that are recently active and not sick. */
-  #findMostUpToDate(self: NodeId): NodeId | undefined {
-    const { configuration, progress } = this.#parts.raft.status();
-    const { isSick } = this.#parts;
-    const others = progress.filter(({ id }) => id !== self && configuration.voters.includes(id));
-    const active = others.filter(({ recentlyActive }) => recentlyActive);
-    const [mostUpToDate] = (active.length > 0 ? active : others).toSorted(
-      (left, right) => Number(isSick(left.id)) - Number(isSick(right.id)) || right.match - left.match,
-    );
-    return mostUpToDate?.id;
   }
 }

@@ -4,6 +4,7 @@ import { type Message, NO_NODE, type NodeId, Raft, type RaftStatus } from '../..
 import { decodeValue, encodeValue } from '../../rpc/index.js';
 import type { Replica } from '../../state-machine/index.js';
 import { createBackgroundYield } from '../common/background-yield.js';
+import { BootClock } from '../common/boot-clock.js';
 import type { GroupState } from '../common/group-state.js';
 import { LogClock } from '../common/log-clock.js';
 import { getClusterFingerprint, getMemberIds, type MemberDirectory } from '../common/members.js';
@@ -12,6 +13,7 @@ import { getElectionTimeoutMs } from '../common/settings.js';
 import { Containment } from '../containment/containment.js';
 import type { PromiseRequest, PromiseResponse } from '../containment/inquiry.js';
 import { NodeHealth } from '../health/node-health.js';
+import type { Successors } from '../health/successors.js';
 import { MemberLocator } from '../members/member-locator.js';
 import { MembershipChanger } from '../members/membership-changer.js';
 import { callPeer } from '../peers/call-peer.js';
@@ -134,7 +136,7 @@ export class RaftNode implements NodeView {
       raft,
       turnSoon,
       isStopped,
-      isSick: (id): boolean => health.getCondition(id) === 'sick',
+      getSuccessors: (): Successors => health.successors,
       hasDiverged,
       elected: (term) => containment.becameLeader(term),
       resigned: () => transfers.cancelAll(),
@@ -145,7 +147,7 @@ export class RaftNode implements NodeView {
         options.onState(state, previous);
       },
     }));
-    const logClock = (this.logClock = new LogClock(this, clock, logger));
+    const logClock = (this.logClock = new LogClock(this, new BootClock(clock), logger));
     group.replica.readClock = () => logClock.now();
     const proposals = new PendingProposals(common);
     const reads = (this.reads = new LinearizableReads({ ...common, ...getReadsOptions(options) }));
@@ -224,7 +226,7 @@ export class RaftNode implements NodeView {
       writeCounts,
       pacer: shared.pacer,
       isDiskFull: options.isDiskFull,
-      transfer: (to) => leadership.transfer(to),
+      transfer: (to) => leadership.transfer(to, { force: true }),
     });
     this.health = health;
     const driven = { raft, peers, proposals, reads, applyLoop, transfers, receiver, writeCounts };

@@ -85,9 +85,29 @@ const HAS_FIRST_RUN = 4;
 
 const ENTRY_KINDS: readonly EntryKind[] = ['normal', 'configuration'];
 
-/** The condition of a sender's disk: see `NodeHealth`. */
+/**
+ * One byte has the condition of a sender: 0 if it is well, 1 if it is sick, and otherwise one more than its steps of
+ * `behindMs`. To 1.0.0-rc.6, every value but 1 means that the sender is well.
+ */
+const SICK = 1;
+const BEHIND_STEP_MS = 500;
+
+function encodeCondition({ behindMs, isSick }: HealthReport): number {
+  if (isSick) return SICK;
+  return behindMs > 0 ? Math.min(SICK + Math.ceil(behindMs / BEHIND_STEP_MS), 0xff) : 0;
+}
+
+function readHealth(reader: ByteReader): HealthReport {
+  const condition = reader.u8();
+  const behindMs = Math.max(0, condition - SICK) * BEHIND_STEP_MS;
+  return { isSick: condition === SICK, behindMs, diskDelayMs: reader.u53() };
+}
+
+/** The condition of a sender: see `NodeHealth`. */
 export interface HealthReport {
   readonly isSick: boolean;
+  /** How much older its state is than the leader's, roughly; 0 unless that is too much to take over. */
+  readonly behindMs: number;
   /** Its longest recent wait for the disk. */
   readonly diskDelayMs: number;
 }
@@ -129,7 +149,7 @@ export function encodeMessage(
   writeBody(writer, message);
   writer.u8((clocks ? HAS_CLOCKS : 0) | (health ? HAS_HEALTH : 0) | (firstRun ? HAS_FIRST_RUN : 0));
   if (clocks) writer.f64(clocks.wallMs).f64(clocks.logMs).u53(clocks.term).u53(settled);
-  if (health) writer.u8(Number(health.isSick)).u53(Math.round(health.diskDelayMs));
+  if (health) writer.u8(encodeCondition(health)).u53(Math.round(health.diskDelayMs));
   if (firstRun) writeFirstRun(writer, firstRun);
   return finishWithChecksum(writer);
 }
@@ -153,7 +173,7 @@ export function decodeMessage(bytes: Uint8Array): AddressedMessage {
   const flags = reader.u8();
   const clocks = flags & HAS_CLOCKS ? readClocks(reader) : undefined;
   const settled = clocks ? reader.u53() : 0;
-  const health = flags & HAS_HEALTH ? { isSick: reader.u8() === 1, diskDelayMs: reader.u53() } : undefined;
+  const health = flags & HAS_HEALTH ? readHealth(reader) : undefined;
   const firstRun = flags & HAS_FIRST_RUN ? readFirstRun(reader) : undefined;
   reader.end();
   const addressed = clocks

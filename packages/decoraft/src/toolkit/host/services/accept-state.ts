@@ -62,7 +62,7 @@ function assertElected(node: RaftNode): void {
 
 /** Makes another voter the leader. The client repeats its request there. */
 async function redirect(node: RaftNode, to: string): Promise<never> {
-  await node.leadership.transfer(to, { allowsSick: true });
+  await node.leadership.transfer(to, { force: true });
   throw createNotLeaderError(node);
 }
 

@@ -60,8 +60,8 @@ export class AdminService extends OperatorService {
   }
 
   /**
-   * Makes another voter the leader, by default the most up-to-date one. Fails with `InvalidArgument` if it cannot lead
-   * or, without `force`, does not respond.
+   * Makes another voter the leader, by default the one that can serve first. Fails with `InvalidArgument` if it cannot
+   * lead, is sick or behind, or, without `force`, does not respond.
    */
   @rpc async transferLeadership(to?: string, options?: ChangeOptions): Promise<void> {
     const { request } = this;

@@ -12,8 +12,8 @@ export interface RaftEvents {
   /** A new term has started. */
   termChanged: (change: { readonly term: number }) => void;
   /**
-   * The wall clock of this node has jumped by more than a second, or its host was suspended. Log time ignores
-   * the jump, so no timer fires early.
+   * The wall clock of this node has jumped by more than a second. Log time ignores the jump, so no timer fires
+   * early.
    */
   clockJumped: (jump: ClockJump) => void;
   /** Members have joined, left, or gained or lost their vote. `members` is the current list. */

@@ -39,8 +39,8 @@ export class AdminServiceClient extends ServiceClient {
   }
 
   /**
-   * Makes another voter the leader, by default the most up-to-date one. Fails with `InvalidArgument` if it cannot lead
-   * or, without `force`, does not respond.
+   * Makes another voter the leader, by default the one that can serve first. Fails with `InvalidArgument` if it cannot
+   * lead, is sick or behind, or, without `force`, does not respond.
    * @see {@link AdminService.transferLeadership}
    */
   transferLeadership(to?: string, options?: ChangeOptions): Promise<void> {
