@@ -8,7 +8,7 @@ import type { Memory } from './hoarders.js';
 const [dataDir = '', address = ''] = process.argv.slice(2);
 const waiting: unknown[] = [];
 
-await startNode({
+const { server } = await startNode({
   id: 'a',
   dataDir,
   peers: { a: address },
@@ -33,5 +33,5 @@ async function measure(): Promise<Memory> {
   await pause(20);
   gc!();
   const { arrayBuffers, heapUsed } = process.memoryUsage();
-  return { heldMiB: (arrayBuffers + heapUsed) / 2 ** 20, peakRssMiB: process.resourceUsage().maxRSS / 1_024 };
+  return { countedMiB: server.userBytes / 2 ** 20, heldMiB: (arrayBuffers + heapUsed) / 2 ** 20, peakRssMiB: process.resourceUsage().maxRSS / 1_024 };
 }

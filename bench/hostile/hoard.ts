@@ -1,7 +1,9 @@
 /**
  * `npm run bench -- hoard [USERS] [CONNECTIONS] [PATTERN]`: 200 users make a node hold all that their quotas allow, in each way in
  * turn, while an honest user keeps connecting and calling. The node has the heap limit that Node.js chooses under a
- * memory limit of 1 GiB. Exits with 1 if the node ends, exceeds that limit, or fails the honest user.
+ * memory limit of 1 GiB. After each call of the honest user, the node's own count of the users' bytes is compared with
+ * the memory that it holds after a collection. Exits with 1 if the node ends, exceeds the limit, fails the honest user,
+ * or if the peaks of the two figures differ by more than a factor of three.
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { rounded } from '../support/rounded.js';
@@ -12,6 +14,7 @@ const HEAP_MIB = 512;
 /** The node may still work on the requests after the users have sent them. */
 const HOLD_MS = 5_000;
 const HONEST_PAUSE_MS = 500;
+const MAX_FACTOR = 3;
 
 // One connection stays below the quota, because the HTTP requests of a token take a further one.
 const [users = '200', connections = '63', pattern = ''] = process.argv.slice(2);
@@ -25,6 +28,7 @@ for (const way of Object.keys(WAYS).filter((name) => new RegExp(pattern).test(na
     .then(() => pause(HOLD_MS))
     .then(() => (progress.isHoarding = false));
   const honest = { served: 0, failed: 0, longestMs: 0 };
+  const peaks = { heldMiB: 0, countedMiB: 0, peakRssMiB: 0 };
   while (progress.isHoarding) {
     const startMs = performance.now();
     try {
@@ -36,8 +40,13 @@ for (const way of Object.keys(WAYS).filter((name) => new RegExp(pattern).test(na
     }
     honest.longestMs = Math.max(honest.longestMs, performance.now() - startMs);
     await pause(HONEST_PAUSE_MS);
+    const { countedMiB, heldMiB, peakRssMiB } = await node.measure();
+    peaks.heldMiB = Math.max(peaks.heldMiB, heldMiB - before.heldMiB);
+    peaks.countedMiB = Math.max(peaks.countedMiB, countedMiB);
+    peaks.peakRssMiB = peakRssMiB;
   }
-  const { heldMiB, peakRssMiB } = await node.measure();
-  console.log(JSON.stringify(rounded({ way, heldMiB: heldMiB - before.heldMiB, peakRssMiB, ...honest })));
-  if (honest.failed > 0 || peakRssMiB > MEMORY_LIMIT_MIB) process.exitCode = 1;
+  const factor = peaks.heldMiB / peaks.countedMiB;
+  console.log(JSON.stringify(rounded({ way, ...peaks, factor, ...honest })));
+  const isMiscounted = factor > MAX_FACTOR || factor < 1 / MAX_FACTOR;
+  if (honest.failed > 0 || peaks.peakRssMiB > MEMORY_LIMIT_MIB || isMiscounted) process.exitCode = 1;
 }

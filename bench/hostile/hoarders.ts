@@ -1,6 +1,6 @@
 /** The ways in which a user can make a node hold bytes, and a node on loopback against which to measure them. */
 import { connect } from 'decoraft/client';
-import { ByteWriter } from 'decoraft/internal/base';
+import { ByteWriter, noopLogger } from 'decoraft/internal/base';
 import { type Call, encodeWatchRequest, GROUP_METHOD } from 'decoraft/internal/protocol';
 import {
   callFunction,
@@ -35,6 +35,8 @@ const TEXT = 'x'.repeat(60_000);
 export interface Memory {
   /** The heap and the buffers after a collection. */
   readonly heldMiB: number;
+  /** The node's own total of all users. */
+  readonly countedMiB: number;
   readonly peakRssMiB: number;
 }
 
@@ -152,6 +154,14 @@ export const WAYS: Readonly<Record<string, (hoarder: Hoarder) => Promise<unknown
       while (!(await items.next()).done);
     };
     readAll().catch(() => undefined);
+  },
+  /** Real clients, which reconnect after an eviction, and send their queries again. */
+  async 'live results of clients'({ address, defer, index, token }) {
+    const cluster = await connect([address], { token, connectTimeoutMs: HONEST_TIMEOUT_MS, logger: noopLogger });
+    defer(() => void cluster.close().catch(() => undefined));
+    const { live } = new ProfilesClient(cluster, 'profiles');
+    for (const at of listIndexes(LARGE_COUNT))
+      live.download(LARGE_BYTES - LARGE_COUNT * index - at).subscribe(() => undefined);
   },
   'unacknowledged replies': (hoarder) => runCommands(hoarder, toCall('profiles', 'take', LARGE_BYTES)),
   'unacknowledged events'(hoarder) {

@@ -1,15 +1,23 @@
 /** MessagePack through msgpackr, for the values that `values.ts` has prepared. */
-import { addExtension, clearSource, Packr, REUSE_BUFFER_MODE, Unpackr } from 'msgpackr';
+import { addExtension, clearSource, Packr, RESET_BUFFER_MODE, REUSE_BUFFER_MODE, Unpackr } from 'msgpackr';
 import { fromTaggedValue, TAGGED_VALUE_EXTENSION, TaggedValue } from './msgpack-extensions.js';
 import { validateEncodedValue } from './msgpack-validation.js';
 
+/**
+ * Returns a copy. The buffer of msgpackr grows to several times its largest value, and a kept view of a few bytes
+ * would hold all of it in memory, beyond every quota.
+ */
 export function pack(prepared: unknown): Uint8Array {
   if (prepared instanceof Uint8Array && prepared.length <= MAX_OWN_BYTES) return packBytes(prepared);
-  // In this mode, msgpackr returns its own buffer with the range of the result, and never writes to that
-  // range again.
-  const packed = packr.pack(prepared, REUSE_BUFFER_MODE) as Uint8Array as Packed;
-  if (target?.packed !== packed) target = { packed, buffer: packed.buffer, offset: packed.byteOffset };
-  return new Uint8Array(target.buffer, target.offset + packed.start, packed.end - packed.start);
+  // In these modes, msgpackr returns its own buffer with the range of the result, and writes the next one there.
+  const packed = packr.pack(prepared, REUSE_BUFFER_MODE | RESET_BUFFER_MODE) as Uint8Array as Packed;
+  const { end, start } = packed;
+  const length = end - start;
+  if (length > MAX_OWN_BYTES) return new Uint8Array(packed.subarray(start, end));
+  const copy = allocate(length);
+  if (length > MAX_LOOP_BYTES) copy.set(new Uint8Array(packed.buffer, packed.byteOffset + start, length));
+  else for (let at = 0; at < length; at++) copy[at] = packed[start + at]!;
+  return copy;
 }
 
 export function unpack(bytes: Uint8Array): unknown {
@@ -26,26 +34,34 @@ export function unpack(bytes: Uint8Array): unknown {
 const BIN_8 = 0xc4;
 const BIN_16 = 0xc5;
 const MAX_OWN_BYTES = 2_048;
-/** Cached replies keep their slab in memory, so it is as small as msgpackr's and holds nothing else. */
+/** Up to this size, a loop copies faster than a view and `set`. */
+const MAX_LOOP_BYTES = 64;
+/** Small values share a buffer, because each new one is slow. Cached replies keep theirs in memory, so it is small. */
 const SLAB_BYTES = 8_192;
-let slab = new Uint8Array(SLAB_BYTES);
+let slab = new ArrayBuffer(SLAB_BYTES);
 let slabUsed = 0;
+
+function allocate(length: number): Uint8Array {
+  if (slabUsed + length > SLAB_BYTES) {
+    slab = new ArrayBuffer(SLAB_BYTES);
+    slabUsed = 0;
+  }
+  slabUsed += length;
+  return new Uint8Array(slab, slabUsed - length, length);
+}
 
 /**
  * The same bytes as from msgpackr, which tries five other classes first: that was a tenth of a query's time.
  */
 function packBytes(bytes: Uint8Array): Uint8Array {
   const { length } = bytes;
-  if (slabUsed + 3 + length > SLAB_BYTES) {
-    slab = new Uint8Array(SLAB_BYTES);
-    slabUsed = 0;
-  }
-  const start = slabUsed;
-  slab[slabUsed++] = length > 0xff ? BIN_16 : BIN_8;
-  if (length > 0xff) slab[slabUsed++] = length >> 8;
-  slab[slabUsed++] = length & 0xff;
-  slab.set(bytes, slabUsed);
-  return slab.subarray(start, (slabUsed += length));
+  const headBytes = length > 0xff ? 3 : 2;
+  const packed = allocate(headBytes + length);
+  packed[0] = length > 0xff ? BIN_16 : BIN_8;
+  packed[1] = length >> 8;
+  packed[headBytes - 1] = length & 0xff;
+  packed.set(bytes, headBytes);
+  return packed;
 }
 
 const options = {
@@ -65,11 +81,6 @@ const options = {
 
 /** Result of `pack` in {@link REUSE_BUFFER_MODE}: the whole buffer and the range of the encoded value. */
 type Packed = Uint8Array & { readonly start: number; readonly end: number };
-
-/** msgpackr's current buffer. Reading `buffer` of an array takes longer than encoding a number. */
-let target:
-  | { readonly packed: Packed; readonly buffer: ArrayBufferLike; readonly offset: number }
-  | undefined;
 
 const packr = new Packr({ ...options });
 const unpackr = new Unpackr({ ...options });

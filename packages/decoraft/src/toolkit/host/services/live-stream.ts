@@ -26,6 +26,7 @@ import type { RaftNode } from '../node/raft-node.js';
 import { createDelta } from './delta-writer.js';
 import { KeptResult } from './kept-result.js';
 import { maskBug, maskOutcome } from './masked-replies.js';
+import { RefusedResults } from './refused-results.js';
 
 /** The most live queries of one group on one node. Large arguments count as several queries. */
 export const MAX_LIVE_QUERIES = 100_000;
@@ -35,7 +36,8 @@ const ITEM_BYTES = 32_768;
 const RUNS_PER_POSTPONED = 8;
 /** Upper bound of the bytes that an item adds to one response. */
 const UPDATE_HEAD_BYTES = 17;
-const CODEC = { encode: encodeValue, decode: decodeValue };
+/** Copies, because a query keeps its error, and a small value shares its buffer with others. */
+const CODEC = { encode: (value: unknown) => encodeValue(value).slice(), decode: decodeValue };
 
 /** An estimate of the memory of a query, without its arguments and its result. */
 const QUERY_BYTES = 512;
@@ -110,6 +112,7 @@ export class LiveStream {
   readonly #source: string | number;
   readonly #budget: Budget;
   readonly #account: Account | undefined;
+  readonly #refused: RefusedResults | undefined;
   readonly #queries = new Map<number, LiveQuery>();
   /** The longest outdated query first. */
   readonly #outdated = new Set<LiveQuery>();
@@ -133,6 +136,7 @@ export class LiveStream {
     this.context = context;
     this.#budget = budget;
     this.#account = context.caller?.account;
+    this.#refused = this.#account && RefusedResults.of(this.#account);
     this.#replica = getStartedNode(host).replica;
     this.#source = this.#account?.id ?? context.connection.id;
   }
@@ -338,6 +342,11 @@ export class LiveStream {
   }
 
   #run(query: LiveQuery): Outcome {
+    try {
+      if (!query.isWatched) this.#refused?.assertFits(query.call, this.#host.ports.clock.monotonicMs());
+    } catch (thrown) {
+      return toQuotaOutcome(thrown);
+    }
     const { isShared, outcome, trackingBytes } = this.#replica.watch(
       query.call,
       query.onChange,
@@ -384,6 +393,7 @@ export class LiveStream {
       query.isShared = false;
       // Otherwise the repeats of results that are never sent could fill all the time of a node.
       account.spendBytes(bytes);
+      this.#refused!.add(query.call, bytes, this.#host.ports.clock.monotonicMs());
       return toQuotaOutcome(thrown);
     }
   }

@@ -130,6 +130,12 @@ const MAX_COMMANDS = 256;
 /** Lines that one user can cause in the node's log per ten seconds. */
 const MAX_LOG_LINES = 10;
 
+/**
+ * For this time, an evicted user only gets memory that is free. Its client returns at once, and would otherwise evict
+ * the next user, whose client does the same.
+ */
+const EVICTED_MS = 60_000;
+
 /** Leaves room for a full batch of valid calls. */
 const MIN_MESSAGE_BYTES = 1 << 20;
 /** Each of thousands of connections may hold one incomplete message. */
@@ -257,6 +263,7 @@ export class Account {
   readonly #pausedUntilMs = { acknowledgements: -Infinity, steps: -Infinity, turns: -Infinity };
   #waiting: Promise<void> | undefined;
   #loggedDelayEndMs = -Infinity;
+  #mayEvictFromMs = -Infinity;
 
   constructor(id: string, scope: AccountScope) {
     const { clock, logger } = scope;
@@ -265,7 +272,10 @@ export class Account {
     this.#clock = clock;
     this.#visitors = isVisitor(id) ? scope.visitors : undefined;
     const rooms = this.#visitors ? [this.#visitors.memory, scope.memory] : [scope.memory];
-    this.holder = new Holder(rooms, (heldBytes) => this.#logEviction(heldBytes));
+    this.holder = new Holder(rooms, {
+      onEvicted: (heldBytes) => this.#noteEviction(heldBytes),
+      mayEvict: () => clock.monotonicMs() >= this.#mayEvictFromMs,
+    });
     this.logger = this.isVisitor
       ? scope.visitorLogger
       : new ThrottledLogger(createChildLogger(logger, { principal: id }), clock, MAX_LOG_LINES);
@@ -285,7 +295,7 @@ export class Account {
   /** Whether a new account would be equal to this one. */
   get isIdle(): boolean {
     const debts = [this.#debt, ...this.#backgroundDebts.values()];
-    const paidMs = Math.max(this.#logPaidMs, ...debts.map(({ endMs }) => endMs));
+    const paidMs = Math.max(this.#logPaidMs, this.#mayEvictFromMs, ...debts.map(({ endMs }) => endMs));
     const isLogIdle = this.isVisitor || this.logger.isIdle;
     return this.#held.size === 0 && this.holder.isEmpty && isLogIdle && paidMs <= this.#clock.monotonicMs();
   }
@@ -333,9 +343,10 @@ export class Account {
     throw createRefusal('Overloaded', excess.message, excess.data);
   }
 
-  #logEviction(heldBytes: number): void {
+  #noteEviction(heldBytes: number): void {
     // Visitors have a metric instead.
     if (this.isVisitor) return;
+    this.#mayEvictFromMs = this.#clock.monotonicMs() + EVICTED_MS;
     const problem = `users hold all ${this.#scope.memory.limit} bytes that this node has for them`;
     const message = `closing the user that holds the most memory, because ${problem}; if it is honest, raise the heap limit`;
     this.logger.log('warn', message, { heldBytes });

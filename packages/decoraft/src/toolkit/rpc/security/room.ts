@@ -64,7 +64,8 @@ export class Room {
     const { lightAmount = 0, quota, refusal } = this.#options;
     const amount = (this.#amounts.get(holder) ?? 0) + added;
     if (!holder.isLeaving) {
-      if (this.#evictLarger(Math.max(EVICTION_MARGIN * amount, lightAmount), this.limit - added)) return;
+      const minAmount = Math.max(EVICTION_MARGIN * amount, lightAmount);
+      if (holder.mayEvict && this.#evictLarger(minAmount, this.limit - added)) return;
       if (amount <= lightAmount && this.#evictLarger(amount, this.#overdraftLimit - added)) return;
     }
     this.refusalCount += 1;
@@ -117,22 +118,33 @@ export function createUserMemory(limitBytes: number): Room {
 /** Ends a connection, a stream or sessions. Receives the bytes of their holder at its eviction. Must not throw. */
 type Close = (heldBytes: number) => void;
 
+interface HolderOwner {
+  readonly onEvicted: (heldBytes: number) => void;
+  /** See {@link Holder.mayEvict}. */
+  readonly mayEvict: () => boolean;
+}
+
 /** A user, the visitors from one address, or a single connection without an account. */
 export class Holder {
   readonly #rooms: readonly Room[];
-  readonly #onEvicted: ((heldBytes: number) => void) | undefined;
+  readonly #owner: HolderOwner | undefined;
   readonly #open = new Set<Close>();
   #closableCount = 0;
   #bytes = 0;
 
   /** @param rooms Each of them counts the bytes of this holder. */
-  constructor(rooms: readonly Room[], onEvicted?: (heldBytes: number) => void) {
+  constructor(rooms: readonly Room[], owner?: HolderOwner) {
     this.#rooms = rooms;
-    this.#onEvicted = onEvicted;
+    this.#owner = owner;
   }
 
   get isEmpty(): boolean {
     return this.#bytes === 0 && this.#closableCount === 0;
+  }
+
+  /** Whether it may evict others for more than a light amount. */
+  get mayEvict(): boolean {
+    return this.#owner?.mayEvict() ?? true;
   }
 
   get isClosable(): boolean {
@@ -175,7 +187,7 @@ export class Holder {
     // Closing ends live queries, which must not happen while another one runs.
     for (const close of this.#open) void Promise.resolve(heldBytes).then(close);
     this.#open.clear();
-    this.#onEvicted?.(heldBytes);
+    this.#owner?.onEvicted(heldBytes);
   }
 
   #count(bytes: number): void {

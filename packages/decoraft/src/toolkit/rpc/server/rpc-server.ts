@@ -270,6 +270,11 @@ export class RpcServer {
     return this.#scope.gate.accounts.visitors;
   }
 
+  /** The bytes that all users and visitors make this server hold, by its own count. @internal */
+  get userBytes(): number {
+    return this.#scope.gate.accounts.memory.total;
+  }
+
   /**
    * Returns the address whose quotas a sender without credentials uses; `undefined` without the option `visitors`.
    *
