@@ -33,5 +33,9 @@ async function measure(): Promise<Memory> {
   await pause(20);
   gc!();
   const { arrayBuffers, heapUsed } = process.memoryUsage();
-  return { countedMiB: server.userBytes / 2 ** 20, heldMiB: (arrayBuffers + heapUsed) / 2 ** 20, peakRssMiB: process.resourceUsage().maxRSS / 1_024 };
+  return {
+    countedMiB: server.userBytes / 2 ** 20,
+    heldMiB: (arrayBuffers + heapUsed) / 2 ** 20,
+    peakRssMiB: process.resourceUsage().maxRSS / 1_024,
+  };
 }

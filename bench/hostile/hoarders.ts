@@ -157,7 +157,11 @@ export const WAYS: Readonly<Record<string, (hoarder: Hoarder) => Promise<unknown
   },
   /** Real clients, which reconnect after an eviction, and send their queries again. */
   async 'live results of clients'({ address, defer, index, token }) {
-    const cluster = await connect([address], { token, connectTimeoutMs: HONEST_TIMEOUT_MS, logger: noopLogger });
+    const cluster = await connect([address], {
+      token,
+      connectTimeoutMs: HONEST_TIMEOUT_MS,
+      logger: noopLogger,
+    });
     defer(() => void cluster.close().catch(() => undefined));
     const { live } = new ProfilesClient(cluster, 'profiles');
     for (const at of listIndexes(LARGE_COUNT))

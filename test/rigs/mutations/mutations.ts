@@ -34,6 +34,7 @@ import { VERIFICATION } from './list/verification.js';
 import { SEMANTICS } from './list/semantics.js';
 import { PLAIN_SERVERS } from './list/plain-servers.js';
 import { SERVICES } from './list/services.js';
+import { SUCCESSORS } from './list/successors.js';
 import { SIMULATOR } from './list/simulator.js';
 import { SNAPSHOTS } from './list/snapshots.js';
 import { SPLITS } from './list/splits.js';
@@ -88,6 +89,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...CONNECTIONS,
   ...SERVICES,
   ...PLAIN_SERVERS,
+  ...SUCCESSORS,
   ...TRIMMING,
   ...SIMULATOR,
 ];

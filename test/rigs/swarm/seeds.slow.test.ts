@@ -228,6 +228,10 @@ test.each(['oddLeader=0 oddResult=1', 'oddLeader=1 oddResult=0'])(
   (kind) => expectNoViolation(SEED, `divergence ${kind} oddAtMs=1500 durationMs=3000`, 'transfer snapshot'),
 );
 
+test.each(seeds(1))('no hand-over chooses a node that is behind: seed %i', (seed) =>
+  expectNoViolation(seed, 'single-machine hand-overs durationMs=6000', 'snapshot'),
+);
+
 test.each(seeds(1))('no library remembers a call: seed %i', (seed) =>
   expectNoViolation(seed, 'libraries durationMs=1500 snapshotEntries=20', 'kill snapshot'),
 );

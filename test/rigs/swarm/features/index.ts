@@ -14,6 +14,7 @@ import { wallets } from './entities.js';
 import { erasures } from './erasures.js';
 import { events } from './events.js';
 import { fullNodes } from './full-nodes.js';
+import { handOvers } from './hand-overs.js';
 import { history } from './history.js';
 import { idempotencyKeys } from './idempotency-keys.js';
 import { imports } from './imports.js';
@@ -104,6 +105,7 @@ export const FEATURES: readonly Feature[] = [
   access,
   owners,
   fullNodes,
+  handOvers,
   history,
   drains,
   splits,

@@ -165,3 +165,10 @@ describe('unsupported values are rejected with their path', () => {
     expect(roundTrip(items)).toHaveLength(999_999);
   });
 });
+
+test('a kept value holds no large buffer, and no later value overwrites it', () => {
+  const values = ['x'.repeat(1_000_000), { quota: 'keptBytes' }, 'y'.repeat(500), 'z'.repeat(5_000), 7];
+  const encoded = values.map((value) => encodeValue(value));
+  expect(encoded.filter(({ buffer, length }) => buffer.byteLength > Math.max(length, 8_192))).toEqual([]);
+  expect(encoded.map((bytes) => decodeValue(bytes))).toEqual(values);
+});
