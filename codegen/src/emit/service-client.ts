@@ -11,7 +11,7 @@ import { getMethodKind } from './operations.js';
 import { header, indent, propertyName, wrapLines } from './source-text.js';
 import { TypeText } from './type-text.js';
 
-/** The methods of `ServiceClient`. That of events has a prefix, because many services have a method `subscribe`. */
+/** The methods of `ServiceClient`. The method for events has a prefix, because many services have a method `subscribe`. */
 const VERBS = {
   unary: 'unary',
   stream: 'serverStream',

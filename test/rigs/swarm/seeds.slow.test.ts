@@ -228,7 +228,7 @@ test.each(['oddLeader=0 oddResult=1', 'oddLeader=1 oddResult=0'])(
   (kind) => expectNoViolation(SEED, `divergence ${kind} oddAtMs=1500 durationMs=3000`, 'transfer snapshot'),
 );
 
-test.each(seeds(1))('no hand-over chooses a node that is behind: seed %i', (seed) =>
+test.each(seeds(1))('no hand-over chooses a node that is catching up: seed %i', (seed) =>
   expectNoViolation(seed, 'single-machine hand-overs durationMs=6000', 'snapshot'),
 );
 

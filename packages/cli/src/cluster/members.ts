@@ -57,7 +57,7 @@ export const removeCommand = defineClusterCommand({
 
 export const transferCommand = defineClusterCommand({
   description:
-    'Makes a voter the leader: by default, the other one that can serve first. Refuses one that is behind.',
+    'Makes a voter the leader: by default, the other one that can serve first. Refuses one that is catching up.',
   define: (command) => command.argument('[id]'),
   run: withAdmin(async (admin, invocation) => {
     const [to] = invocation.positionals;

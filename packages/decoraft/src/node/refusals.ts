@@ -1,4 +1,4 @@
-/** Prints a refused start as a message for the operator, to whom a stack trace would look like a bug. */
+/** Prints a refused start as a message for the operator, because a stack trace would look like a bug. */
 import { DecoraftError } from '../toolkit/base/index.js';
 
 const refusals = new WeakSet<object>();

@@ -3,7 +3,7 @@ import type { RaftService } from 'decoraft/parts';
 import { check, type Feature } from '../feature.js';
 
 /** Longer than the worst delays of an announcement and of the report that follows it. */
-const BEHIND_MS = 4_000;
+const BACKLOG_MS = 4_000;
 /** The hand-over has this long to begin. */
 const TRANSFER_MS = 500;
 
@@ -12,7 +12,7 @@ interface Straggler {
   readonly raft: RaftService;
   readonly release: () => void;
   /** When the leader had first applied an entry that it lacks. */
-  behindFromMs?: number;
+  backlogFromMs?: number;
   hasRequested?: boolean;
 }
 
@@ -22,24 +22,24 @@ function holdBack(raft: RaftService): Straggler {
   return { raft, release: () => void Reflect.deleteProperty(containment, 'mayApply') };
 }
 
-/** One follower after another falls behind. No hand-over may then choose it while another voter is ready. */
+/** One follower after another gets a backlog. No hand-over may then choose it while another voter is ready. */
 export const handOvers: Feature = {
   name: 'hand-overs',
   create({ count, note, random }) {
     let straggler: Straggler | undefined;
-    let behindMs = 0;
-    /** The transfer in progress was chosen before, when the straggler was less far behind. */
+    let backlogMs = 0;
+    /** The transfer in progress was chosen before, when the straggler had a shorter backlog. */
     let transferee: string | undefined;
     const release = (): void => {
       straggler?.release();
       straggler = undefined;
-      behindMs = 0;
+      backlogMs = 0;
     };
     const operate = ({ cluster, operator, world }: Stage): void => {
       const { leader } = cluster;
       const node = straggler?.raft.groupStatus.node;
       const isUp = cluster.nodes.some(({ raft }) => raft === straggler?.raft);
-      if (!isUp || node?.isElected || behindMs > BEHIND_MS + TRANSFER_MS) release();
+      if (!isUp || node?.isElected || backlogMs > BACKLOG_MS + TRANSFER_MS) release();
       if (!leader?.raft) return;
       if (!straggler) {
         const followers = cluster.nodes.flatMap(({ raft }) =>
@@ -50,12 +50,12 @@ export const handOvers: Feature = {
       }
       if (leader.raft.groupStatus.replica.appliedIndex <= straggler.raft.groupStatus.replica.appliedIndex) {
         // A snapshot may have brought it up to date.
-        delete straggler.behindFromMs;
-        behindMs = 0;
+        delete straggler.backlogFromMs;
+        backlogMs = 0;
         return;
       }
-      behindMs = world.nowMs - (straggler.behindFromMs ??= world.nowMs);
-      if (behindMs < BEHIND_MS || straggler.hasRequested) return;
+      backlogMs = world.nowMs - (straggler.backlogFromMs ??= world.nowMs);
+      if (backlogMs < BACKLOG_MS || straggler.hasRequested) return;
       straggler.hasRequested = true;
       operator.request(leader, 'transfer', (raft) => raft.transferLeadership());
     };
@@ -64,11 +64,11 @@ export const handOvers: Feature = {
       if (raft.group !== 'main' || !node?.isElected) return;
       const before = transferee;
       transferee = node.status().leadTransferee;
-      if (!transferee || transferee === before || behindMs < BEHIND_MS) return;
+      if (!transferee || transferee === before || backlogMs < BACKLOG_MS) return;
       const { health, replica } = node;
       const behind = straggler!.raft.groupStatus.node;
       if (!behind || replica.appliedIndex <= behind.replica.appliedIndex) return;
-      // An operator may name a node that the leader does not hear, and that transfer then times out.
+      // An operator may name a node that sends the leader no reports, and that transfer then times out.
       if (health.getCondition(behind.id) !== 'well') return;
       const ready = node.voters.find(
         (id) => id !== behind.id && health.successors.getReadiness(id) === 'ready',
@@ -76,7 +76,7 @@ export const handOvers: Feature = {
       if (!ready) return;
       note();
       count('chose', `${node.state.term}`);
-      const finding = `${node.id} hands over to ${transferee}, which is ${behindMs} ms behind, although ${ready} is ready`;
+      const finding = `${node.id} hands over to ${transferee}, whose state is ${backlogMs} ms old, although ${ready} is ready`;
       check(transferee !== behind.id, 'ready-successor', finding);
     };
     return { operate, stepped, finish: release };

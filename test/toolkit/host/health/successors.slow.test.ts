@@ -26,7 +26,7 @@ async function measureCommandMs({ cluster, counter }: MonitoredCluster): Promise
   return cluster.clock.now() - startMs;
 }
 
-describe.each(['follower', 'other'] as const)('if the %s is behind', (role) => {
+describe.each(['follower', 'other'] as const)('if the %s is catching up', (role) => {
   async function start() {
     const world = await startMonitored();
     const behind = world[role];
@@ -62,7 +62,7 @@ describe.each(['follower', 'other'] as const)('if the %s is behind', (role) => {
     const release = await holdBack(world, behind);
     for (const id of [leader, ready])
       await expect(cluster.during(cluster.node(id).transferLeadership(behind))).rejects.toThrow(
-        /InvalidArgument: . cannot be made leader, because it is behind/,
+        /InvalidArgument: . cannot be made leader, because it is catching up/,
       );
     release();
     await cluster.during(counter.add(1));
@@ -82,7 +82,7 @@ describe.each(['follower', 'other'] as const)('if the %s is behind', (role) => {
     expect([await cluster.leader(), await cluster.during(counter.current())]).toEqual([ready, 13]);
   });
 
-  it('it leads if the other follower is further behind', async () => {
+  it('it leads if the other follower has a longer backlog', async () => {
     const world = await start();
     const { behind, cluster, leader, ready } = world;
     await holdBack(world, ready);

@@ -11,15 +11,15 @@ const DEFERRED_TIMEOUTS = 4;
 
 /**
  * Whether this server has much left to apply. As the leader it could not answer any command until it has finished,
- * so it lets the others campaign first. The count covers a restart, after which the driver may know no leader's state.
+ * so it lets the others campaign first. The count covers a restart, after which the driver may lack a leader's state to compare with.
  */
-export function isCatchingUp({ isBehind, log }: RaftState): boolean {
-  return isBehind || log.committed - log.applied > MAX_UNAPPLIED_ENTRIES;
+export function isCatchingUp({ hasBacklog, log }: RaftState): boolean {
+  return hasBacklog || log.committed - log.applied > MAX_UNAPPLIED_ENTRIES;
 }
 
-/** A server that is behind must neither refuse its vote to one that is ready, nor claim the lead from it. */
-function getPriority({ isBehind, settings }: RaftState): number {
-  return isBehind ? 0 : settings.priority;
+/** A server that is catching up must neither refuse its vote to one that is ready, nor claim the lead from it. */
+function getPriority({ hasBacklog, settings }: RaftState): number {
+  return hasBacklog ? 0 : settings.priority;
 }
 
 /**

@@ -73,7 +73,7 @@ import { observeTerm } from './terms.js';
  * - Candidates and heartbeats of an earlier term always receive a response, even without pre-vote and
  *   check-quorum (figure 2). Rejected votes carry the commit index (`terms.ts`).
  * - Append requests are created when a ready is taken, so that several inputs share one.
- * - `paused`, `deferCampaigns`, `reportBehind`, `reportStopped` and priorities do not exist in etcd.
+ * - `paused`, `deferCampaigns`, `reportBacklog`, `reportStopped` and priorities do not exist in etcd.
  */
 export class Raft {
   readonly #state: RaftState;
@@ -164,8 +164,8 @@ export class Raft {
   }
 
   /** While set, this server could not serve soon. It lets the others campaign first, and has no priority. */
-  reportBehind(isBehind: boolean): void {
-    this.#state.isBehind = isBehind;
+  reportBacklog(hasBacklog: boolean): void {
+    this.#state.hasBacklog = hasBacklog;
   }
 
   /**

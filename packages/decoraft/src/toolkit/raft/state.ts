@@ -128,8 +128,8 @@ export interface RaftState {
   mustCampaign: boolean;
   /** Whether the driver prefers any other leader: see `Raft.deferCampaigns`. */
   defersCampaigns: boolean;
-  /** See `Raft.reportBehind`. */
-  isBehind: boolean;
+  /** See `Raft.reportBacklog`. */
+  hasBacklog: boolean;
   /** On a leader: it sent a `timeout-now` in this term, so its leases are void for the rest of the term. */
   leaseRevoked: boolean;
   /**
@@ -211,7 +211,7 @@ export function createState(options: RaftOptions, settings: RaftSettings, logger
     leadTransferee: NO_NODE,
     mustCampaign: false,
     defersCampaigns: false,
-    isBehind: false,
+    hasBacklog: false,
     leaseRevoked: false,
     preferredLeader: NO_PREFERENCE,
     leaderTicks: 0,

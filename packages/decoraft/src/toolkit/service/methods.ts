@@ -226,7 +226,7 @@ function encodeStreamItems(
       const { service } = procedure;
       let iterator: AsyncIterator<unknown> | undefined;
       const opened = Promise.resolve(items).then((iterable) => (iterator = getIterator(procedure, iterable)));
-      // Setting the context anew for each item would cost more than encoding it.
+      // Setting the context again for each item would cost more than encoding it.
       const requestItem = runInCall(service, context, () => bindToAsyncContext(() => iterator!.next()));
       // The first `next` reports a failure, but it may wait long for credit or a writable socket.
       opened.catch(() => undefined);

@@ -52,7 +52,7 @@ export class Topic {
   #newest = new Batch(0);
   #totalBytes = 0;
   #isWakePlanned = false;
-  /** Set while a subscriber may be behind. */
+  /** Set while a subscriber may lack events. */
   #review: Timer | undefined;
 
   constructor(server: CallContext['server']) {

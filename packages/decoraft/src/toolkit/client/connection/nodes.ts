@@ -567,7 +567,7 @@ export class MemberRefresher {
     this.#refreshedMs = -Infinity;
   }
 
-  /** Queries each connected server, but one without the group only once: its clients would otherwise poll for ever. */
+  /** Queries each connected server, but one without the group only once: its clients would otherwise poll forever. */
   async #findGroup(): Promise<void> {
     const { nodes, refresh } = this.#options;
     const attempts = nodes.connectedAddresses.map(async (address) => {

@@ -6,7 +6,7 @@
  *
  * - A node is *sick* if its disk is full, or much slower than those of its peers. It hands over its leadership,
  *   receives none, and lets the others campaign first.
- * - A node is *behind* if its state is half a second older than the last leader's. It only leads if no ready voter
+ * - A node is *catching up* if its state is half a second older than the last leader's. It only leads if no ready voter
  *   can, and then hands over to the first that is ready: see `successors.ts`.
  * - A follower *lags* if it takes much longer to apply what its leader has applied. Its readers go elsewhere.
  *
@@ -34,7 +34,7 @@ const LATE_FACTOR = 4;
 const MAX_LATENESS = 2;
 /** The election timeouts for which rows may wait. A healthy engine also stalls them, for its compactions. */
 const MAX_ROW_STALL = 4;
-/** A node is behind if its state is older than this, and than the ticks of two heartbeats. */
+/** A node is catching up if its state is older than this, and than the ticks of two heartbeats. */
 const MAX_AGE_MS = 500;
 
 const DESCRIPTIONS: Readonly<Record<Symptom, string>> = {
@@ -50,7 +50,7 @@ interface PeerHealth extends HealthReport {
 }
 
 interface NodeHealthOptions extends DiskDelaysOptions {
-  readonly raft: Pick<Raft, 'deferCampaigns' | 'reportBehind'>;
+  readonly raft: Pick<Raft, 'deferCampaigns' | 'reportBacklog'>;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly service: number;
@@ -120,13 +120,13 @@ export class NodeHealth {
 
   /** The part of this node's messages by which its peers judge it and themselves. */
   get report(): HealthReport {
-    return { isSick: this.#avoidsLeadership, behindMs: this.#behindMs, diskDelayMs: this.#disk.recentMs };
+    return { isSick: this.#avoidsLeadership, backlogMs: this.#backlogMs, diskDelayMs: this.#disk.recentMs };
   }
 
   receive({ clocks, health, message, settled = 0 }: AddressedMessage): void {
     if (!health) return;
-    const { behindMs, diskDelayMs, isSick } = health;
-    this.#peers.set(message.from, { behindMs, diskDelayMs, isSick, settled, ageMs: 0 });
+    const { backlogMs, diskDelayMs, isSick } = health;
+    this.#peers.set(message.from, { backlogMs, diskDelayMs, isSick, settled, ageMs: 0 });
     if (clocks && settled > 0) this.#stateAge.receive(settled, clocks.logMs);
   }
 
@@ -153,13 +153,13 @@ export class NodeHealth {
     if (symptom) this.#handleSymptom(symptom);
     else if (this.isSick) this.#recover();
     raft.deferCampaigns(this.#avoidsLeadership);
-    raft.reportBehind(this.#behindMs > 0);
+    raft.reportBacklog(this.#backlogMs > 0);
     if (!node.isElected || this.#isHandingOver) return;
-    if (symptom !== undefined || hasDiverged()) void this.#maybeHandOver(symptom, ['ready', 'behind']);
-    else if (this.#behindMs > 0) void this.#maybeHandOver(undefined, ['ready']);
+    if (symptom !== undefined || hasDiverged()) void this.#maybeHandOver(symptom, ['ready', 'catching-up']);
+    else if (this.#backlogMs > 0) void this.#maybeHandOver(undefined, ['ready']);
   }
 
-  get #behindMs(): number {
+  get #backlogMs(): number {
     const { ms } = this.#stateAge;
     return ms > this.#maxAgeMs ? ms : 0;
   }

@@ -26,7 +26,7 @@ export class StateAge {
   }
 
   receive(index: number, timeMs: number): void {
-    // A new leader that is itself behind must not make this replica seem current.
+    // A new leader that is itself catching up must not make this replica seem current.
     if (index < this.#newest.index) return;
     this.#advance();
     this.#newest = { index, timeMs };

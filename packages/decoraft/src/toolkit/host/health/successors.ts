@@ -7,8 +7,8 @@ export interface PeerReport extends HealthReport {
   readonly ageMs: number;
 }
 
-/** From the best to the worst. A voter is `behind` if it has yet to apply entries, or has been quiet for a while. */
-const READINESS = ['ready', 'behind', 'sick', 'silent'] as const;
+/** From the best to the worst. A voter is `catching-up` if it has yet to apply entries, or has been quiet for a while. */
+const READINESS = ['ready', 'catching-up', 'sick', 'silent'] as const;
 
 export type Readiness = (typeof READINESS)[number];
 
@@ -31,7 +31,7 @@ export class Successors {
     const report = this.#options.reports.get(id);
     if (!report) return 'silent';
     if (report.isSick) return 'sick';
-    return report.behindMs > 0 || report.ageMs > this.#options.maxQuietMs ? 'behind' : 'ready';
+    return report.backlogMs > 0 || report.ageMs > this.#options.maxQuietMs ? 'catching-up' : 'ready';
   }
 
   /** Returns the other voters. The one that could serve first comes first. */
@@ -39,13 +39,13 @@ export class Successors {
     const { node, reports } = this.#options;
     const { configuration, progress } = node.status();
     const getRank = ({ id }: PeerStatus): number => READINESS.indexOf(this.getReadiness(id));
-    const getBehindMs = ({ id }: PeerStatus): number => reports.get(id)?.behindMs ?? 0;
+    const getBacklogMs = ({ id }: PeerStatus): number => reports.get(id)?.backlogMs ?? 0;
     return progress
       .filter(({ id }) => id !== node.id && configuration.voters.includes(id))
       .toSorted(
         (left, right) =>
           getRank(left) - getRank(right) ||
-          getBehindMs(left) - getBehindMs(right) ||
+          getBacklogMs(left) - getBacklogMs(right) ||
           right.match - left.match,
       );
   }

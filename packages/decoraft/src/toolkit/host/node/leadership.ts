@@ -8,8 +8,7 @@ import type { RaftNodeOptions } from './node-options.js';
 
 const OBSTACLES = {
   sick: 'its disk is full or slow, or it has diverged; choose another voter, or retry when it has recovered',
-  behind:
-    'it is behind, and commands would wait until it has caught up; choose another voter, or retry later',
+  'catching-up': 'it is catching up, and commands would wait for it; choose another voter, or retry later',
 } as const;
 
 interface LeadershipParts {
@@ -88,13 +87,13 @@ export class Leadership {
    * Transfers leadership to `to`, by default to the voter that can serve first. Resolves when this node no
    * longer leads.
    *
-   * Rejects with `InvalidArgument` if the node cannot lead or, without `force`, is sick or stays behind. Rejects
+   * Rejects with `InvalidArgument` if the node cannot lead or, without `force`, is sick or does not catch up. Rejects
    * with `Unavailable` if it does not take over in time.
    */
   async transfer(to?: string, { force = false } = {}): Promise<void> {
     const named = to && (this.#options.group.members.findByName(to)?.id ?? to);
     const isChecked = named !== undefined && !force;
-    if (isChecked && this.#parts.getSuccessors().getReadiness(named) === 'behind')
+    if (isChecked && this.#parts.getSuccessors().getReadiness(named) === 'catching-up')
       await this.#untilCaughtUp(named);
     if (this.#parts.isStopped()) throw createClosedError();
     if (isChecked) this.#assertReady(named);
@@ -128,18 +127,18 @@ export class Leadership {
     this.#parts.changed(next, before);
   }
 
-  /** A node that has just started or joined is behind for a moment, so this waits for up to an election timeout. */
+  /** A node that has just started or joined is catching up for a moment, so this waits for up to an election timeout. */
   async #untilCaughtUp(id: string): Promise<void> {
     const { ports, settings } = this.#options;
     for (let ticks = 0; ticks < settings.electionTicks; ticks++) {
-      if (this.#parts.getSuccessors().getReadiness(id) !== 'behind') return;
+      if (this.#parts.getSuccessors().getReadiness(id) !== 'catching-up') return;
       await sleep(ports.clock, settings.tickMs);
     }
   }
 
   #assertReady(id: string): void {
     const readiness = this.#parts.getSuccessors().getReadiness(id);
-    if (readiness === 'sick' || readiness === 'behind')
+    if (readiness === 'sick' || readiness === 'catching-up')
       throw new DecoraftError(
         'InvalidArgument',
         `${id} cannot be made leader, because ${OBSTACLES[readiness]}`,

@@ -87,27 +87,27 @@ const ENTRY_KINDS: readonly EntryKind[] = ['normal', 'configuration'];
 
 /**
  * One byte has the condition of a sender: 0 if it is well, 1 if it is sick, and otherwise one more than its steps of
- * `behindMs`. To 1.0.0-rc.6, every value but 1 means that the sender is well.
+ * `backlogMs`. To 1.0.0-rc.6, every value but 1 means that the sender is well.
  */
 const SICK = 1;
-const BEHIND_STEP_MS = 500;
+const BACKLOG_STEP_MS = 500;
 
-function encodeCondition({ behindMs, isSick }: HealthReport): number {
+function encodeCondition({ backlogMs, isSick }: HealthReport): number {
   if (isSick) return SICK;
-  return behindMs > 0 ? Math.min(SICK + Math.ceil(behindMs / BEHIND_STEP_MS), 0xff) : 0;
+  return backlogMs > 0 ? Math.min(SICK + Math.ceil(backlogMs / BACKLOG_STEP_MS), 0xff) : 0;
 }
 
 function readHealth(reader: ByteReader): HealthReport {
   const condition = reader.u8();
-  const behindMs = Math.max(0, condition - SICK) * BEHIND_STEP_MS;
-  return { isSick: condition === SICK, behindMs, diskDelayMs: reader.u53() };
+  const backlogMs = Math.max(0, condition - SICK) * BACKLOG_STEP_MS;
+  return { isSick: condition === SICK, backlogMs, diskDelayMs: reader.u53() };
 }
 
 /** The condition of a sender: see `NodeHealth`. */
 export interface HealthReport {
   readonly isSick: boolean;
   /** How much older its state is than the leader's, roughly; 0 unless that is too much to take over. */
-  readonly behindMs: number;
+  readonly backlogMs: number;
   /** Its longest recent wait for the disk. */
   readonly diskDelayMs: number;
 }

@@ -61,7 +61,7 @@ export class AdminService extends OperatorService {
 
   /**
    * Makes another voter the leader, by default the one that can serve first. Fails with `InvalidArgument` if it cannot
-   * lead, is sick or behind, or, without `force`, does not respond.
+   * lead, is sick or catching up, or, without `force`, does not respond.
    */
   @rpc async transferLeadership(to?: string, options?: ChangeOptions): Promise<void> {
     const { request } = this;

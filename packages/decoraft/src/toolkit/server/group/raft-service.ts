@@ -267,7 +267,7 @@ export class RaftService extends RaftEventEmitter {
    * Transfers leadership, whichever node is the leader now.
    *
    * @param to Id of a voter; by default the one that can serve first.
-   * @throws DecoraftError `InvalidArgument` if the node cannot lead, or is sick or behind. `Unavailable` if it does
+   * @throws DecoraftError `InvalidArgument` if the node cannot lead, or is sick or catching up. `Unavailable` if it does
    *   not take over in time.
    */
   async transferLeadership(to?: string): Promise<void> {

@@ -40,7 +40,7 @@ export class AdminServiceClient extends ServiceClient {
 
   /**
    * Makes another voter the leader, by default the one that can serve first. Fails with `InvalidArgument` if it cannot
-   * lead, is sick or behind, or, without `force`, does not respond.
+   * lead, is sick or catching up, or, without `force`, does not respond.
    * @see {@link AdminService.transferLeadership}
    */
   transferLeadership(to?: string, options?: ChangeOptions): Promise<void> {
