@@ -172,9 +172,16 @@ describe('the start is refused, with the value and a remedy,', () => {
     [{ userRoutes: 'update-user' }, 'userRoutes is "update-user"; pass an array'],
     [{ trustedProxies: ['10.0.0.0/8', 'nginx'] }, 'trustedProxies has "nginx"; write it like'],
     [{ node: undefined }, 'the option node is missing'],
+    [{ port: NaN }, 'got NaN; check the variable PORT'],
     [{ secret: 'short' }, 'at least 32 bytes'],
   ])('for the option %j', async (options, message) => {
     await expect(serve(options)).rejects.toThrow(message);
+  });
+
+  it('for a port that is in use', async () => {
+    const port = Number((await serve()).host.split(':')[1]);
+    const refusal = { stack: expect.stringMatching(/EADDRINUSE.*choose another port$/) };
+    await expect(serve({ port })).rejects.toMatchObject(refusal);
   });
 
   it.each<[BetterAuthOptions, string]>([

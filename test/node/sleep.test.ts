@@ -2,12 +2,14 @@ import { connect } from 'decoraft/client';
 import { noopLogger } from 'decoraft/internal/base';
 import { startNode } from 'decoraft/server';
 import os from 'node:os';
-import { expect, it, vi } from 'vitest';
+import { afterEach, expect, it, vi } from 'vitest';
 import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';
 import { Counter } from '../../examples/counter/src/generated/operations.js';
 import { freePeers } from '../support/node-process.js';
 
 const HOUR_MS = 3_600_000;
+
+afterEach(() => void vi.restoreAllMocks());
 
 it.runIf(process.platform === 'linux').each([
   { cause: 'a sleep of the host', sleptMs: 8 * HOUR_MS },
@@ -23,7 +25,7 @@ it.runIf(process.platform === 'linux').each([
   const beforeMs = await readLogTime();
   const { now } = Date;
   const { uptime } = os;
-  using _now = vi.spyOn(Date, 'now').mockImplementation(() => now() + 8 * HOUR_MS);
-  using _uptime = vi.spyOn(os, 'uptime').mockImplementation(() => uptime() + sleptMs / 1_000);
+  vi.spyOn(Date, 'now').mockImplementation(() => now() + 8 * HOUR_MS);
+  vi.spyOn(os, 'uptime').mockImplementation(() => uptime() + sleptMs / 1_000);
   expect(Math.round(((await readLogTime()) - beforeMs) / HOUR_MS)).toBe(sleptMs / HOUR_MS);
 });

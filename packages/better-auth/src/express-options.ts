@@ -34,7 +34,9 @@ export async function checkWebServerOptions<Found extends Login>(
 ): Promise<void> {
   for (const name of ['auth', 'node', 'port', 'routes'] as const)
     if (options[name] === undefined) throw createError(`the option ${name} is missing; pass it`);
-  const { auth, secret } = options;
+  const { auth, port, secret } = options;
+  if (!Number.isInteger(port) || port < 0 || port > 65_535)
+    throw createError(`port must be an integer from 0 to 65535, got ${port}; check the variable PORT`);
   // Otherwise an invalid secret would only fail the first login.
   await createToken({ secret, id: 'startWebServer' });
   checkAuthOptions(auth.options);
@@ -79,6 +81,9 @@ function checkList(
       throw createError(`${name} has ${JSON.stringify(item)}; ${remedy}`);
 }
 
-function createError(message: string): DecoraftError {
-  return new DecoraftError('InvalidArgument', `startWebServer: ${message}`);
+/** Has no stack, because an operator would take one for a bug. */
+export function createError(message: string): DecoraftError {
+  const error = new DecoraftError('InvalidArgument', `startWebServer: ${message}`);
+  error.stack = String(error);
+  return error;
 }

@@ -9,7 +9,7 @@ import { DecoraftError } from 'decoraft/client';
 import express, { type NextFunction, type Request, type RequestHandler, type Response } from 'express';
 import { once } from 'node:events';
 import { createServer, type IncomingMessage, type Server } from 'node:http';
-import { checkWebServerOptions, getBaseUrl, type WebServerOptions } from './express-options.js';
+import { checkWebServerOptions, createError, getBaseUrl, type WebServerOptions } from './express-options.js';
 import { queueByAddress, queueByUser } from './queues.js';
 import { createLoginToken, type Login, resumeLogin } from './tokens.js';
 
@@ -41,7 +41,7 @@ const USER_ROUTES = [
  * fair queues and bodies of up to 4 kB.
  *
  * @returns The server, which listens. A node that handles SIGTERM also finishes its requests.
- * @throws DecoraftError `InvalidArgument` for an invalid option, also of Better Auth. Also throws if the port is in use.
+ * @throws DecoraftError `InvalidArgument` for an invalid option, also of Better Auth, and if the port is in use.
  */
 export async function startWebServer<Found extends Login>(options: WebServerOptions<Found>): Promise<Server> {
   await checkWebServerOptions(options);
@@ -66,7 +66,11 @@ export async function startWebServer<Found extends Login>(options: WebServerOpti
   server.maxConnections = 20_000;
   server.on('upgrade', (request, socket, head) => node.server.upgrade(request, socket, head));
   server.listen(port, process.env['NODE_ENV'] === 'production' ? undefined : '127.0.0.1');
-  await once(server, 'listening');
+  await once(server, 'listening').catch((thrown: unknown) => {
+    throw createError(
+      `${(thrown as Error).message}; stop the program that has port ${port}, or choose another port`,
+    );
+  });
   return server;
 }
 

@@ -278,6 +278,7 @@ describe('decoraft init', () => {
       expect(workspace.read(unit).match(/^\w+=.*\.(service|target)$/gm)).toEqual([
         'Wants=network-online.target',
         'PartOf=shop.target',
+        'After=shop.target',
         'After=network-online.target',
       ]);
     expect(workspace.read('shop.target')).toContain('WantedBy=multi-user.target');

@@ -9,6 +9,7 @@ export const FOCUS = {
     pause=3 transfer=3`,
   disks:
     'kill=2 power-cut=8 isolation=4 pause=2 slow-disk=8 flush-error=2 bit-flip=2 snapshot=2 nodes=3,3,5,1',
+  backlogs: 'single-machine hand-overs snapshot nodes=3 durationMs=10000',
   sick: 'hung-disk slow-disk nodes=3 clients=3 thinkMs=150 durationMs=2000',
   elections: 'power-cut=2 split=4 isolation=6 one-way=2 flapping=2 pause=4 clock-jump=2 transfer=3',
   // Nodes lose their power while they write a vote.

@@ -7,6 +7,7 @@
 #web # The page is at http://localhost. On a server, add SITE=https://app.example.org to .env.
 #web # Caddy then obtains a certificate for that name.
 #web #
+# To deploy a change, run `docker compose build`, and then `docker compose up --wait node-1` for one node after the other.
 # To add a node, copy node-3 and its volume. Keep `expect` above half of the nodes.
 name: '{{service}}'
 

@@ -9,6 +9,7 @@
  *   here, but in `RpcServer` or `RaftService`.
  * - `plain-server.ts` starts a server without a group. `serve-services.ts` has what it shares with a node.
  * - `environment.ts` reads the variables. `data-directory.ts` and `safeguards.ts` refuse a start after a setting was lost.
+ * - `refusals.ts` prints a refused start.
  * - `signals.ts` and `program-requests.ts` stop a process without cutting its work short.
  * - `find-refusals.ts` runs a node's checks of classes for `decoraft release`.
  * - `maintenance.ts` inspects data directories, and survives the loss of a majority.

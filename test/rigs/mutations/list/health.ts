@@ -11,7 +11,7 @@ export const HEALTH: readonly Mutation[] = [
     focus: 'sick',
     test,
     file,
-    find: 'node.isElected && !this.#isHandingOver',
+    find: 'symptom !== undefined || hasDiverged()',
     replace: 'false',
   },
   {
@@ -33,7 +33,7 @@ export const HEALTH: readonly Mutation[] = [
     name: 'a sick node receives a transfer',
     test,
     file: `${SOURCE}/node/leadership.ts`,
-    find: 'this.#parts.isSick(transferee)',
+    find: "readiness === 'sick'",
     replace: 'false',
   },
   {

@@ -9,8 +9,8 @@ export const SUCCESSORS: readonly Mutation[] = [
   {
     name: 'successors: a hand-over ranks by the stored entries',
     test,
-    title: 'takes over after closeNode',
-    focus: 'single-machine hand-overs snapshot nodes=3 durationMs=10000',
+    title: 'the ready node takes over',
+    focus: 'backlogs',
     file: `${TOOLKIT}/host/peers/raft-messages.ts`,
     find: 'return backlogMs > 0 ?',
     replace: 'return backlogMs < 0 ?',
@@ -18,7 +18,7 @@ export const SUCCESSORS: readonly Mutation[] = [
   {
     name: 'successors: a node that is catching up campaigns first',
     test,
-    title: 'takes over after stopNode',
+    title: 'the ready node takes over',
     file: `${TOOLKIT}/raft/election.ts`,
     find: 'return hasBacklog || log',
     replace: 'return (hasBacklog && false) || log',

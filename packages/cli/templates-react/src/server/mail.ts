@@ -24,7 +24,10 @@ export async function createMailer(): Promise<Mailer | undefined> {
     console.warn('Users cannot reset their passwords; set SMTP_URL and MAIL_FROM, as README.md explains.');
     return undefined;
   }
-  if (!from) throw new Error('set the environment variable MAIL_FROM; README.md explains it');
+  if (!from) {
+    console.error('cannot start: set the environment variable MAIL_FROM; README.md explains it');
+    process.exit(1);
+  }
   const { createTransport } = await import('nodemailer');
   return createTransport({ url, ...TIMEOUTS }, { from });
 }

@@ -1,5 +1,4 @@
-import os from 'node:os';
-import { type Clock, systemClock } from '../../base/index.js';
+import type { Clock } from '../../base/index.js';
 
 /** A shorter sleep is left to the correction of drift. */
 const MIN_SLEEP_MS = 1_000;
@@ -18,8 +17,7 @@ export class BootClock implements Pick<Clock, 'monotonicMs' | 'now'> {
   #uptimeOffsetMs = 0;
   #sleptMs = 0;
 
-  /** @param readUptimeMs Absent if the monotonic clock counts a sleep by itself, as on macOS and Windows. */
-  constructor(clock: Clock, readUptimeMs = findUptime(clock)) {
+  constructor(clock: Clock, readUptimeMs: (() => number) | undefined) {
     this.#clock = clock;
     this.#readUptimeMs = readUptimeMs;
     const monotonicMs = clock.monotonicMs();
@@ -46,8 +44,4 @@ export class BootClock implements Pick<Clock, 'monotonicMs' | 'now'> {
     }
     return monotonicMs + this.#sleptMs;
   }
-}
-
-function findUptime(clock: Clock): (() => number) | undefined {
-  return clock === systemClock && process.platform === 'linux' ? () => os.uptime() * 1_000 : undefined;
 }

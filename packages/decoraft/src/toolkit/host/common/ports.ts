@@ -37,6 +37,8 @@ export interface HeapGauge extends SpaceGauge {
  */
 export interface HostPorts {
   readonly clock: Clock;
+  /** The host's uptime. Absent if the monotonic clock counts a sleep by itself, as on macOS and Windows. */
+  readonly readUptimeMs?: (() => number) | undefined;
   /** Cryptographic in production: it seeds the random numbers of commands. */
   readonly random: Random;
   readonly logger: Logger;

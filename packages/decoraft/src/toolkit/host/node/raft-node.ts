@@ -147,7 +147,7 @@ export class RaftNode implements NodeView {
         options.onState(state, previous);
       },
     }));
-    const logClock = (this.logClock = new LogClock(this, new BootClock(clock), logger));
+    const logClock = (this.logClock = new LogClock(this, new BootClock(clock, ports.readUptimeMs), logger));
     group.replica.readClock = () => logClock.now();
     const proposals = new PendingProposals(common);
     const reads = (this.reads = new LinearizableReads({ ...common, ...getReadsOptions(options) }));

@@ -1,3 +1,4 @@
+import os from 'node:os';
 import {
   afterEventLoopTurn,
   compareText,
@@ -242,6 +243,8 @@ function createPorts(options: GroupOptions, service: number): HostPorts & { chan
   const ownLogger = createChildLogger(logger, { node, group });
   return {
     clock,
+    readUptimeMs:
+      clock === systemClock && process.platform === 'linux' ? () => os.uptime() * 1_000 : undefined,
     random,
     scheduler: server.scheduler,
     logger: ownLogger,
