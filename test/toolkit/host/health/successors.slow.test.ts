@@ -82,6 +82,21 @@ describe.each(['follower', 'other'] as const)('if the %s is catching up', (role)
     expect([await cluster.leader(), await cluster.during(counter.current())]).toEqual([ready, 13]);
   });
 
+  it('it keeps its leadership if it catches up at once', async () => {
+    const world = await start();
+    const { behind, cluster, counter, leader, ready } = world;
+    const release = await holdBack(world, behind);
+    await cluster.closeNode(ready);
+    await cluster.during(counter.add(1));
+    await cluster.stopNode(leader);
+    await cluster.startNode(ready);
+    await cluster.until('it is elected', () => cluster.node(behind).groupStatus.node!.isElected);
+    await cluster.pass(300);
+    release();
+    await cluster.pass(2_000);
+    expect(await cluster.leader()).toBe(behind);
+  });
+
   it('it leads if the other follower has a longer backlog', async () => {
     const world = await start();
     const { behind, cluster, leader, ready } = world;

@@ -42,7 +42,11 @@ it('users whose clients reconnect stop evicting each other', async () => {
   await cluster.pass(12_000, 50);
   const countEvictions = () => log.filter((line) => line.includes(EVICTION)).length;
   const settledCount = countEvictions();
-  await cluster.pass(20_000, 50);
+  const { blog } = await logIn('honest');
+  for (let round = 0; round < 7; round++) {
+    await cluster.pass(10_000, 100);
+    expect(await cluster.during(blog.print(50_000))).toHaveLength(50_000);
+  }
   expect(settledCount).toBeGreaterThan(0);
   expect(countEvictions()).toBe(settledCount);
 });

@@ -76,6 +76,8 @@ export class NodeHealth {
   #lateMs = Infinity;
   /** The time that the writes since the last punctual one have lost. */
   #latenessMs = 0;
+  /** A new leader may lack only a few entries, whose age says nothing of their cost. So it gets time to run them. */
+  #ledWithBacklogMs = 0;
   #isHandingOver = false;
   #isRetiring = false;
 
@@ -154,9 +156,11 @@ export class NodeHealth {
     else if (this.isSick) this.#recover();
     raft.deferCampaigns(this.#avoidsLeadership);
     raft.reportBacklog(this.#backlogMs > 0);
+    const leadsWithBacklog = node.isElected && this.#backlogMs > 0;
+    this.#ledWithBacklogMs = leadsWithBacklog ? this.#ledWithBacklogMs + count * settings.tickMs : 0;
     if (!node.isElected || this.#isHandingOver) return;
     if (symptom !== undefined || hasDiverged()) void this.#maybeHandOver(symptom, ['ready', 'catching-up']);
-    else if (this.#backlogMs > 0) void this.#maybeHandOver(undefined, ['ready']);
+    else if (this.#ledWithBacklogMs > this.#maxAgeMs) void this.#maybeHandOver(undefined, ['ready']);
   }
 
   get #backlogMs(): number {

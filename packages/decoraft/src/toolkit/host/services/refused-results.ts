@@ -3,7 +3,7 @@ import type { Call } from '../../protocol/index.js';
 import type { Account } from '../../rpc/index.js';
 
 /** A smaller result costs too little to be worth an entry. */
-const MIN_BYTES = 64 << 10;
+const MIN_BYTES = 4 << 10;
 /** After this time, the query runs again, because its result may have shrunk. */
 const MAX_AGE_MS = 10_000;
 

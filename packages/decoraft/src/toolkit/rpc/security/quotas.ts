@@ -131,8 +131,8 @@ const MAX_COMMANDS = 256;
 const MAX_LOG_LINES = 10;
 
 /**
- * For this time, an evicted user only gets memory that is free. Its client returns at once, and would otherwise evict
- * the next user, whose client does the same.
+ * An evicted user only gets memory that is free, until none was refused for this time. Its client returns at once, and
+ * would otherwise evict the next user, whose client does the same.
  */
 const EVICTED_MS = 60_000;
 
@@ -274,6 +274,9 @@ export class Account {
     const rooms = this.#visitors ? [this.#visitors.memory, scope.memory] : [scope.memory];
     this.holder = new Holder(rooms, {
       onEvicted: (heldBytes) => this.#noteEviction(heldBytes),
+      onRefused: () => {
+        if (!this.holder.mayEvict) this.#mayEvictFromMs = clock.monotonicMs() + EVICTED_MS;
+      },
       mayEvict: () => clock.monotonicMs() >= this.#mayEvictFromMs,
     });
     this.logger = this.isVisitor

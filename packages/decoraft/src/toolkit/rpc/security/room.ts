@@ -14,6 +14,8 @@ const RETRY_AFTER_MS = 1_000;
 const EVICTION_MARGIN = 1.5;
 /** Without it, a user whose result just fits would be evicted for the unsent copy of that result. */
 export const MEMORY_OVERDRAFT = 1.25;
+/** A holder that may not evict only fills this part with large amounts. Otherwise each call of another one would evict it. */
+const EVICTED_SHARE = 0.9;
 /** A user with at most this part of the memory is light. */
 const LIGHT_SHARE = 1 / 1_024;
 
@@ -60,8 +62,10 @@ export class Room {
    * @throws DecoraftError `Overloaded` if the holder would be among the largest.
    */
   makeRoom(holder: Holder, added: number): void {
-    if (this.total + added <= this.limit) return;
+    const wanted = this.total + added;
+    if (wanted <= EVICTED_SHARE * this.limit) return;
     const { lightAmount = 0, quota, refusal } = this.#options;
+    if (wanted <= this.limit && (added <= lightAmount || holder.mayEvict)) return;
     const amount = (this.#amounts.get(holder) ?? 0) + added;
     if (!holder.isLeaving) {
       const minAmount = Math.max(EVICTION_MARGIN * amount, lightAmount);
@@ -69,6 +73,7 @@ export class Room {
       if (amount <= lightAmount && this.#evictLarger(amount, this.#overdraftLimit - added)) return;
     }
     this.refusalCount += 1;
+    holder.noteRefusal();
     throw createRefusal('Overloaded', refusal, { quota, retryAfterMs: RETRY_AFTER_MS });
   }
 
@@ -120,6 +125,7 @@ type Close = (heldBytes: number) => void;
 
 interface HolderOwner {
   readonly onEvicted: (heldBytes: number) => void;
+  readonly onRefused: () => void;
   /** See {@link Holder.mayEvict}. */
   readonly mayEvict: () => boolean;
 }
@@ -180,6 +186,10 @@ export class Holder {
       this.#open.delete(close);
       this.#closableCount -= 1;
     };
+  }
+
+  noteRefusal(): void {
+    this.#owner?.onRefused();
   }
 
   evict(): void {

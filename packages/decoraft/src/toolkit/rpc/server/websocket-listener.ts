@@ -216,8 +216,9 @@ async function listenOn(server: Server, host: string, port: number): Promise<voi
     await listening.promise;
   } catch (cause) {
     const address = formatAddress({ host, port });
-    const isShared = cluster.isWorker && (cause as NodeJS.ErrnoException).code === 'EADDRINUSE';
-    const problem = isShared ? WORKERS_SHARE_PORT : getErrorMessage(cause);
+    const isInUse = (cause as NodeJS.ErrnoException).code === 'EADDRINUSE';
+    const remedy = isInUse ? '; stop the process that has this port, or choose another address' : '';
+    const problem = isInUse && cluster.isWorker ? WORKERS_SHARE_PORT : getErrorMessage(cause) + remedy;
     throw new DecoraftError('Unavailable', `cannot listen on ${address}: ${problem}`, {
       cause,
     });
