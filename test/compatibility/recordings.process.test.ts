@@ -114,7 +114,7 @@ describe.each(RELEASED)('the recording of $version', { timeout: LIMIT_MS }, ({ v
   it('has a dump that is imported', async () => {
     const { decoraft, deployment, site } = await deploy('dump');
     await deployment.start(project);
-    await decoraft('import', join(site, 'dump'), '--leave-out', '--app', 'dist/code.js');
+    await decoraft('import', join(site, 'dump'), '--leave-out', '--run-pending', '--app', 'dist/code.js');
     const missing = [...NOT_IMPORTED, ...(NOT_DUMPED[version] ?? [])];
     await readAndFinish(deployment, [...EXPIRED, ...NOT_IN_A_NEW_CLUSTER, ...missing]);
   });

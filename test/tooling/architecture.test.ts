@@ -57,7 +57,7 @@ const FEATURES: Imports = {
   backup: ['files', 'pauses', 'placement'],
   console: ['backup', 'placement'],
   replay: ['backup', 'files', 'membership', 'pauses', 'placement', 'split'],
-  dump: ['placement', 'replay', 'split'],
+  dump: ['backup', 'pauses', 'placement', 'replay', 'split'],
   erasure: ['backup', 'export', 'placement', 'replay', 'split'],
   repair: ['backup', 'replay', 'split'],
 };

@@ -211,7 +211,7 @@ it('shows runs and timers, refuses to round an integer, and logs its operator', 
   );
   workspace.write('jugs.csv', '_key,cents\nj,9007199254740993\n');
   expect(await decoraft('import jugs.csv')).toMatch(/^1: jugs.csv:2: cents/);
-  expect(logged.join()).toMatch(/copies all data.*an operator/);
+  expect(logged.join()).toMatch(/copies some tables.*an operator/);
 });
 
 it('runs the commands of the guide', async () => {

@@ -91,7 +91,7 @@ it('a project of rc.4 imports its collections and its pending work, which then r
   expect(refused.output).toContain('has no named subscriptions, no pauses');
   expect(refused.errors).toMatch(/parcels: 1 row .* has ended.*parcels: 1 row .* in flight.*--leave-out/s);
   expect([refused.code, await inbox('bob').read('read')]).toEqual([1, []]);
-  const imported = await workspace.runAlone('import', 'dump', '--leave-out');
+  const imported = await workspace.runAlone('import', 'dump', '--leave-out', '--run-pending');
   expect(imported.code, imported.errors).toBe(0);
   await expect.poll(() => inbox('ada').read('read')).toEqual(['timer']);
   expect((await workspace.runAlone('import', 'dump/_messages.jsonl')).output).toContain('3 unchanged');

@@ -93,7 +93,7 @@ describe.each([
     edit('old/_timers.jsonl', /(\["A2"\],"due":")\d+(.*"principal":\{"id":")[^"]*/, '$12001$2ada');
 
     const second = await start();
-    expect(await decoraft('import old')).toMatch(/^club.*_timers: 2 created\n$/s);
+    expect(await decoraft('import old --run-pending')).toMatch(/^club.*_timers: 2 created\n$/s);
     const readZoo = () => call(second.client, 'teams', 'zoo').read('read');
     await expect.poll(readZoo, { timeout: 20_000 }).toEqual({ budget: 50, members: 1, log: ['A2 of ada'] });
     expect(await decoraft('import old --skip-existing')).toContain('_timers: 2 kept');
@@ -115,7 +115,7 @@ describe.each([
     edit('old/_timers.jsonl', /(?<=\["A1"\],"due":")\d+/, '2001');
 
     const second = await start();
-    await decoraft('import old');
+    await decoraft('import old --run-pending');
     const readZoo = () => call(second.client, 'teams', 'zoo').read('read');
     await expect.poll(readZoo).toMatchObject({ log: ['A1 of ada'] });
     for (const seat of ['A2', 'A3']) expect(await team(second).run('free', seat)).toBe(true);
@@ -155,7 +155,7 @@ it('moves the due timers that wait in a mailbox, in their order', async () => {
   await decoraft('dump club squads --to old');
 
   const { client } = await startCluster(() => ({ machines: { ...createMachines(), teams: entities(Team) } }));
-  expect(await decoraft('import old')).toContain('_timers: 3 created');
+  expect(await decoraft('import old --run-pending')).toContain('_timers: 3 created');
   const readZoo = async () => JSON.stringify(await call(client, 'teams', 'zoo').read('read'));
   await expect.poll(readZoo, { timeout: 20_000 }).toMatch(/^(?=.*B1).*A1.*A2/);
 });

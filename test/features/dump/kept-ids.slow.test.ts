@@ -218,7 +218,7 @@ it('no number but those that go back means something else after a restore, or th
   expect(await readNextPage(restored.client)).toMatchObject({ items: [{ key: 1 }] });
 
   const created = await startCluster(createCode);
-  expect(await decoraft('import moved --leave-out')).not.toMatch(/^\d+: /);
+  expect(await decoraft('import moved --leave-out --run-pending')).not.toMatch(/^\d+: /);
   await expectNoConfusion(created.client, 'imported', lost);
   await expect(readNextPage(created.client)).rejects.toThrow('start at the first page');
 }, 120_000);

@@ -155,7 +155,7 @@ describe('pending work', () => {
 
     const { inboxes, node } = await start();
     if (isSplit) await node.splitGroup('inboxes');
-    await decoraft('import moved');
+    await decoraft('import moved --run-pending');
     await expect
       .poll(() => inboxes.get('bob').read())
       .toEqual([`first from ${ADMIN}`, `second from ${ADMIN}`]);
@@ -171,7 +171,7 @@ describe('pending work', () => {
     const { client, inboxes } = await start();
     const letters = [`note from ${ADMIN}`, `farewell from ${ADMIN}`];
     for (const flags of ['', ' --skip-existing --leave-out', ' --overwrite']) {
-      expect(await decoraft(`import moved${flags}`)).toMatch(/^inboxes: /);
+      expect(await decoraft(`import moved --run-pending${flags}`)).toMatch(/^inboxes: /);
       await expect
         .poll(() => client.waitForMessages().then(() => inboxes.get('bob').read()))
         .toEqual(letters);
@@ -236,7 +236,9 @@ describe('pending work', () => {
     await decoraft('dump inboxes _messages --to second');
     await operate('machine resume inboxes');
     await expect.poll(() => inboxes.get('bob').read()).toHaveLength(1);
-    expect(await decoraft('import second --skip-existing')).toMatch(/^1: .*may have run its messages/s);
+    expect(await decoraft('import second --skip-existing --run-pending')).toMatch(
+      /^1: .*may have run its messages/s,
+    );
 
     const admin = new ClusterAdmin({ addresses: [node.address], secret });
     onTestFinished(() => admin.close());
@@ -311,7 +313,7 @@ describe('a collection', () => {
     await holder.close();
 
     const { client } = await start();
-    await decoraft('import moved');
+    await decoraft('import moved --run-pending');
     const moved = new ReplicatedMapClient<string>(client, 'map');
     for (const at of values.keys())
       expect(await moved.getEntry(`key ${at}`)).toEqual(await map.getEntry(`key ${at}`));

@@ -91,6 +91,10 @@ it('stores nothing of a file whose meaning is in doubt, and names the line, the 
     ['id,title,added\n\n1,"a\r\n\nb",\n,,\n2,c,01/02/2024\n', /a.csv:7: added: "01\/02\/2024" .*YYYY-MM-DD/],
     ['id,price\n1,"1,25"\n', /a.csv:2: price: "1,25" must be a number.*decimal point/],
     ['id;price\n1;7\n2;1.234\n', /a.csv:3: price: the point in "1.234" may separate thousands.*1.2340/],
+    ['id\ttitle\n1\ta\n2\t\\N\n', /a.csv:3: title: \\N may stand for NULL.*format csv.*csv_texts/],
+    ['id,title\n1,\\N\n', /a.csv:2: title: \\N may stand for NULL/],
+    ['id\ttitle\n1\thush\\nb\\\\c\n', /a.csv:2: title: a backslash may begin an escape.*format csv/],
+    ["id,title\n1,a\n2,'=hush\n", /a.csv:3: title: the first apostrophe.*csv_unescaped.*csv_texts/],
     ['id,title\n1,"a\nb"\n2\n3,hush\n', /a.csv:4: .*the row has 1 cell, and the header in line 1 has 2/],
     ['id,title\n1,a\n2,"hush\n3,c\n', /a.csv:3: .*stray quote/],
     ['id,title\n1,"hush" b\n2,c\n', /a.csv:2: .*stray quote/],
@@ -115,6 +119,12 @@ it('names what keeps a file from being JSON Lines', async () => {
     ['a.jsonl', '{"id":1}\r{"id":2}', 'carriage return'],
     ['a.jsonl', '{"ID":1}', 'The columns found are "ID"'],
     ['a.jsonl', '{"id":1,"added":45621}', 'added: "45621" must be a Date'],
+    [
+      'a.jsonl',
+      '{"id":{"$oid":"65f1"}}',
+      'id: has a value in the Extended JSON of MongoDB, with $oid; export',
+    ],
+    ['a.jsonl', '{"id":1,"price":{"$numberLong":"5"}}', 'mongoexport --type=csv'],
     ['a.txt', 'id,title', 'CSV the ending .csv'],
     ['a.xlsx', 'PK', 'save its sheet as CSV'],
   ] as const) {
@@ -139,6 +149,24 @@ it('accepts the remedies that its refusals name', async () => {
     { title: '1.234', price: 1.234 },
     { title: ' a; ', price: 1.235 },
   ]);
+});
+
+it('keeps or removes an escape as the query says, and keeps backslashes that are no escapes', async () => {
+  const { read } = await start();
+  const readTitles = () => ['1', '2'].map((key) => read(key)!['title']);
+  workspace.write('a.csv', "id,title\n1,'=1\n2,\\N\n");
+  await load("--sql=from csv_texts('a.csv')");
+  expect(readTitles()).toEqual(["'=1", '\\N']);
+  await load("--sql=from csv_unescaped('a.csv')");
+  expect(readTitles()).toEqual(['=1', '\\N']);
+
+  workspace.write('a.tsv', 'id\ttitle\n1\tC:\\new\\Songs\n2\t"\\N"\n');
+  await load('a.tsv');
+  expect(readTitles()).toEqual(['C:\\new\\Songs', '\\N']);
+
+  workspace.write('a.jsonl', '{"id":{"$oid":"1"},"title":"Dawn"}');
+  expect(await load(`--sql=select id->>'/$oid' as id, title from 'a.jsonl'`)).toBe('songs: 1 replaced\n');
+  expect(read('1')).toMatchObject({ title: 'Dawn' });
 });
 
 it('reads all files of a pattern, if they have the same columns', async () => {
@@ -180,9 +208,10 @@ it('imports each text that it has printed as CSV, and prints none as a formula',
   expect(cells.filter((cell) => /^"?(?:[\t\r\n]|\s*[=+\-@＝])/.test(cell))).toEqual([]);
 
   workspace.write('songs.csv', csv);
-  for (const source of ['songs.csv', "--sql=from 'songs.csv'"]) {
-    const { read } = await start();
-    expect(await decoraft('import --into songs', source)).toMatch(/^songs: [\d,]+ created\n$/);
-    expect(rows.map(({ _key }) => read(_key)!['title'])).toEqual(titles);
-  }
+  const { read } = await start();
+  for (const source of ['songs.csv', "--sql=from 'songs.csv'"])
+    expect(await decoraft('import --into songs', source)).toMatch(/^1: .*csv_unescaped\('songs.csv'\)/s);
+  const unescaped = "--sql=from csv_unescaped('songs.csv')";
+  expect(await decoraft('import --into songs', unescaped)).toMatch(/^songs: [\d,]+ created\n$/);
+  expect(rows.map(({ _key }) => read(_key)!['title'])).toEqual(titles);
 });

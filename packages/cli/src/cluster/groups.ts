@@ -8,6 +8,8 @@ import { EXIT, type ExitCode } from '../command.js';
 import { readCredentials } from '../credentials.js';
 import { type Invocation, withCluster } from './cluster-command.js';
 
+export type Connection = Pick<Invocation, 'addresses' | 'terminal' | 'timeoutMs'>;
+
 /** Returns the group of `--group`, or else all that clients name. Parts follow their roots. */
 export async function listRoots(invocation: Invocation): Promise<readonly string[]> {
   const { group } = invocation;
@@ -15,7 +17,9 @@ export async function listRoots(invocation: Invocation): Promise<readonly string
 }
 
 /** Returns all groups, or the one of `--group` with its parts. */
-export async function listGroups(invocation: Invocation): Promise<readonly string[]> {
+export async function listGroups(
+  invocation: Connection & Pick<Invocation, 'group'>,
+): Promise<readonly string[]> {
   const placed = await useAdmin(invocation, DEFAULT_GROUP, async (admin) => {
     const isPlacing = (await admin.survey()).view.machines.some(({ name }) => name === PLACEMENT_NAME);
     return isPlacing ? (await openPlacement(admin).overview()).groups.map(({ name }) => name) : [];
@@ -43,7 +47,7 @@ export async function visit(
 }
 
 export function useAdmin<Result>(
-  { addresses, terminal, timeoutMs }: Invocation,
+  { addresses, terminal, timeoutMs }: Connection,
   group: string | undefined,
   work: (admin: ClusterAdmin) => Promise<Result>,
 ): Promise<Result> {

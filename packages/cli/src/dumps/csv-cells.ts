@@ -1,5 +1,5 @@
 /**
- * Writes the cells of CSV such that a spreadsheet takes no text for a formula, and reverses that for an import.
+ * Writes the cells of CSV such that a spreadsheet takes no text for a formula.
  *
  * As OWASP advises, such a text gets an apostrophe in front. So does a text in which only apostrophes precede the
  * formula, which makes the escape reversible. Any other text that begins with an apostrophe stays as it is, so the
@@ -13,6 +13,9 @@ const FORMULA = /^'*(?:[\t\r\n\0]|\s*[=+\-@＝＋－＠])/;
 export function escapeFormula(text: string): string {
   return FORMULA.test(text) ? `'${text}` : text;
 }
+
+/** The same for a regular expression of DuckDB, whose first group is the text after the added apostrophe. */
+export const ESCAPED_FORMULA = String.raw`^'('*(?:[\t\r\n\x00]|[\s\v\p{Z}\x{FEFF}]*[=+\-@＝＋－＠]))`;
 
 export function unescapeFormula(cell: string): string {
   return cell.startsWith("'") && FORMULA.test(cell) ? cell.slice(1) : cell;

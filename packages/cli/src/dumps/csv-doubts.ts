@@ -1,4 +1,5 @@
 /** Finds the places where valid CSV may mean something else than it says. Only the whole file shows them. */
+import { unescapeFormula } from './csv-cells.js';
 import { quoteText } from './sql-types.js';
 
 /** Either a fraction, or a whole number with a point between its thousands. */
@@ -6,6 +7,9 @@ const POINT_OR_THOUSANDS = /^\s*[+-]?[1-9]\d{0,2}\.\d{3}\s*$/;
 const FRACTION = /^\s*[+-]?\d*\.\d+\s*$/;
 /** Some programs write each whole number of a column this way if one of its cells is empty. */
 const WHOLE_WITH_POINT = /^-?\d+\.0$/;
+/** PostgreSQL's text format, which `COPY` writes by default, has no other backslashes. MySQL's is similar. */
+const COPY_ESCAPE = /\\[\\0bfnrtvN]/g;
+const COPY_NULL = '\\N';
 const LABEL_OF_TOTAL =
   /(?<!\p{L})(?:totals?|subtotal|totale|totaal|sum|suma|summe|somme|gesamt|итого|合计|合計)(?!\p{L})/iu;
 /** A spreadsheet adds the exact values, but saves them rounded. */
@@ -25,6 +29,11 @@ export interface Doubt {
   readonly use?: { readonly column: string; readonly as: 'keys' | 'numbers' };
 }
 
+interface Place {
+  readonly line: number;
+  readonly column: string;
+}
+
 export class DoubtFinder {
   readonly #label: string;
   readonly #names: readonly string[];
@@ -34,6 +43,10 @@ export class DoubtFinder {
   readonly #sums: number[];
   /** By column: whether all its cells match {@link WHOLE_WITH_POINT}. */
   readonly #areWhole: boolean[];
+  /** The first cell with a backslash, until one shows that backslashes are ordinary characters. */
+  #escape: Place | 'literal' | undefined;
+  #null: Place | undefined;
+  #apostrophe: Place | undefined;
   #repeatedHeader: CsvRow | undefined;
   #last: CsvRow | undefined;
   #rowCount = 0;
@@ -43,12 +56,15 @@ export class DoubtFinder {
     this.#names = names;
     // A spreadsheet that writes decimal commas chooses another delimiter.
     this.#points = names.map(() => (delimiter === ',' ? 'decimal' : undefined));
+    this.#escape = delimiter === '\t' ? undefined : 'literal';
     this.#sums = names.map(() => 0);
     this.#areWhole = names.map(() => true);
   }
 
-  note(row: CsvRow): void {
+  /** @param source The row as the file spells it. */
+  note(row: CsvRow, source: string): void {
     for (const [at, cell] of row.cells.entries()) {
+      if (cell !== null) this.#noteEscapes(cell, row.line, at, source);
       this.#sums[at]! += Number(this.#last?.cells[at]) || 0;
       this.#areWhole[at] &&= WHOLE_WITH_POINT.test(cell ?? '');
       if (cell === null || this.#points[at] === 'decimal') continue;
@@ -60,9 +76,40 @@ export class DoubtFinder {
     this.#rowCount += 1;
   }
 
+  #noteEscapes(cell: string, line: number, at: number, source: string): void {
+    const column = this.#names[at]!;
+    if (unescapeFormula(cell) !== cell) this.#apostrophe ??= { line, column };
+    if (!cell.includes('\\')) return;
+    // Only CSV has quotes, and they make a cell literal.
+    const isQuoted = source.includes(`"${cell.replaceAll('"', '""')}"`);
+    if (cell === COPY_NULL && !isQuoted) this.#null ??= { line, column };
+    else if (cell.replaceAll(COPY_ESCAPE, '').includes('\\')) this.#escape = 'literal';
+    else if (!isQuoted) this.#escape ??= { line, column };
+  }
+
   /** Must follow the last call of {@link note}. */
   list(): readonly Doubt[] {
-    return [...this.#listHeader(), ...this.#listTotal(), ...this.#listPoints(), ...this.#listKeys()];
+    return [
+      ...this.#listEscapes(),
+      ...this.#listHeader(),
+      ...this.#listTotal(),
+      ...this.#listPoints(),
+      ...this.#listKeys(),
+    ];
+  }
+
+  *#listEscapes(): Iterable<Doubt> {
+    const file = quoteText(this.#label);
+    const describe = ({ column, line }: Place, problem: string): Doubt => ({
+      message: `${this.#label}:${line}: ${column}: ${problem}. To keep such cells as they are, use --sql "from csv_texts(${file})"`,
+    });
+    const exportAgain = "as in the text format of PostgreSQL's COPY; export again with (format csv, header)";
+    if (this.#null) yield describe(this.#null, `${COPY_NULL} may stand for NULL, ${exportAgain}`);
+    else if (typeof this.#escape === 'object')
+      yield describe(this.#escape, `a backslash may begin an escape such as \\n, ${exportAgain}`);
+    if (!this.#apostrophe) return;
+    const problem = 'the first apostrophe may only keep a spreadsheet from running a formula';
+    yield describe(this.#apostrophe, `${problem}; to remove it, use --sql "from csv_unescaped(${file})"`);
   }
 
   *#listHeader(): Iterable<Doubt> {

@@ -70,8 +70,8 @@ export async function convertCsv(
   let writtenLine = 1;
   function toLine(row: ParsedRow): string {
     const cells = row.cells.map((cell, at) => (isPadded[at] ? removePadding(cell, row, file) : cell));
-    doubts.note({ line: row.line, cells });
-    const entries = cells.map((cell, at) => [names[at]!, cell && unescapeFormula(cell)] as const);
+    doubts.note({ line: row.line, cells }, row.source);
+    const entries = cells.map((cell, at) => [names[at]!, cell] as const);
     const kept = entries.filter(([, cell], at) => (isUsed[at] ||= !isBlank(cell)));
     const breakCount = Math.max(1, row.line - writtenLine);
     writtenLine += breakCount;

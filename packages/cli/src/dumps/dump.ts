@@ -92,6 +92,7 @@ async function writeTables(
     invocation,
     folder,
     ({ machine, name }) => names.length === 0 || names.includes(machine) || names.includes(name),
+    names.length > 0 ? names : undefined,
   );
   const { omitted, tables } = manifest;
   const unknown = names.find(

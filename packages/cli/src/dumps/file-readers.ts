@@ -6,6 +6,7 @@ import { createReadStream } from 'node:fs';
 import { mkdtemp } from 'node:fs/promises';
 import { basename, join, relative } from 'pathe';
 import { UsageError } from '../command.js';
+import { ESCAPED_FORMULA } from './csv-cells.js';
 import { convertCsv } from './csv-reader.js';
 import { listInexactNumbers, parseExactJson } from './foreign-values.js';
 import { describeHeader, type Header } from './header.js';
@@ -20,6 +21,8 @@ export const EXACT_READERS = `
   CREATE MACRO declared(kind, path) AS coalesce(getvariable(kind || ' of ' || path),
     error(coalesce(getvariable('error of ' || path), 'write the path ' || path || ' in single quotes')));
   CREATE MACRO csv_texts(path) AS TABLE FROM query(declared('texts', path));
+  CREATE MACRO csv_unescaped(path) AS TABLE
+    SELECT regexp_replace(COLUMNS(*), ${quoteText(ESCAPED_FORMULA)}, '\\1') FROM csv_texts(path);
   CREATE MACRO read_csv_auto(path) AS TABLE FROM query(declared('rows', path));
   CREATE MACRO read_json_auto(path) AS TABLE FROM query(declared('rows', path));
   CREATE MACRO parquet_scan(path) AS TABLE FROM read_parquet(path, hive_partitioning = false)`;

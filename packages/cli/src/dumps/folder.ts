@@ -1,7 +1,7 @@
 /** A dump as JSON Lines: a folder with one file for each table, and a manifest that lists them. */
 import { getErrorMessage } from 'decoraft/internal/base';
 import { createReadStream } from 'node:fs';
-import { appendFile, readFile, writeFile } from 'node:fs/promises';
+import { appendFile, readFile, rm, writeFile } from 'node:fs/promises';
 import type { DumpOptions, DumpResult, TableDescription } from 'decoraft/internal/features/dump';
 import { basename, join } from 'pathe';
 import { loadApp } from '../history/app.js';
@@ -26,19 +26,33 @@ export interface Line {
 export const getTablePath = (folder: string, table: string): string =>
   join(folder, `${basename(table)}.jsonl`);
 
-/** Fills an empty folder, and flushes its files. */
+/**
+ * Fills an empty folder, and flushes its files.
+ *
+ * @param names Includes the name of each selected table, or of its machine. Without it, all data is copied.
+ */
 export async function writeFolder(
   invocation: Invocation<SourceFlags>,
   folder: string,
   selects: DumpOptions['selects'],
+  names: readonly string[] | undefined,
 ): Promise<Manifest> {
   const { options, signal, terminal } = invocation;
   const program = await loadApp(options.app, terminal.cwd, signal);
-  const result = await program.dump({
-    ...(await prepareCopy(invocation)),
-    revealsSecrets: options.revealSecrets ?? false,
-    selects,
-    write: (table, lines) => appendFile(getTablePath(folder, table), lines),
+  const written = new Set<string>();
+  const write = (table: string, lines: string): Promise<void> => {
+    written.add(table);
+    return appendFile(getTablePath(folder, table), lines);
+  };
+  const dump = async (tables: readonly string[] | undefined): Promise<DumpResult> => {
+    const copy = await prepareCopy(invocation, tables);
+    return program.dump({ ...copy, revealsSecrets: options.revealSecrets ?? false, selects, write });
+  };
+  const result = await dump(names).catch(async (thrown: unknown) => {
+    // The program may have another copy of Decoraft, with its own class of errors.
+    if (Object(thrown).data?.needsWholeCopy !== true) throw thrown;
+    for (const table of written) await rm(getTablePath(folder, table));
+    return dump(undefined);
   });
   const manifest = { format: FORMAT, ...result };
   for (const { name } of result.tables) await appendFile(getTablePath(folder, name), '', { flush: true });

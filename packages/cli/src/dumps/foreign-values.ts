@@ -20,6 +20,8 @@ const ARRAY_TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|[{}]|[^{},"\s](?:[^{},"]*[^{},"\s]
 const DECIMAL = /^[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?$/i;
 const TIME = /^([+-]?\d+-\d\d-\d\d)[ T]([\d:.]+) ?(?:(Z|UTC)|([+-])(\d\d)(?::?(\d\d))?(?::(\d\d))?)?$/i;
 
+const MONGO_TAG = /^\$(?:oid|number(?:Int|Long|Double|Decimal)|binary|uuid|timestamp|regularExpression)$/;
+
 /** How to spell each type whose spelling differs between countries. No other spelling is guessed. */
 const SPELLINGS: Readonly<Record<string, string>> = {
   number:
@@ -90,6 +92,8 @@ export function adaptValue(value: unknown, type: DeclaredType): unknown {
   if (!isPlainObject(value)) return value;
   const tag = findTag(value);
   const [content] = Object.values(value);
+  if (tag === 'date') assertNoMongoTag(content);
+  else if (!kinds.has('unknown')) assertNoMongoTag(value);
   if (tag === 'map' && Array.isArray(content)) {
     const isRecord = kinds.has('object') && !kinds.has('map');
     return isRecord ? adaptValue(Object.fromEntries(content), type) : { $map: adaptEntries(content, type) };
@@ -98,6 +102,16 @@ export function adaptValue(value: unknown, type: DeclaredType): unknown {
   if (tag !== undefined) return Array.isArray(content) ? { [`$${tag}`]: adaptValue(content, type) } : value;
   if (kinds.has('map') && !kinds.has('object')) return { $map: adaptEntries(Object.entries(value), type) };
   return adaptProperties(value, type);
+}
+
+/** @param place Precedes the message. @throws Error for a value of MongoDB's Extended JSON, such as `{ "$oid": "…" }`. */
+export function assertNoMongoTag(value: unknown, place = ''): void {
+  const [name = ''] = isPlainObject(value) ? Object.keys(value) : [];
+  if (!MONGO_TAG.test(name)) return;
+  throw new Error(
+    `${place}has a value in the Extended JSON of MongoDB, with ${name}; export with mongoexport --type=csv --fields=…, ` +
+      `or take the inner value in --sql, as in: column->>'/${name}'`,
+  );
 }
 
 const takesText = ({ kinds }: DeclaredType): boolean =>

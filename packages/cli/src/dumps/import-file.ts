@@ -25,9 +25,17 @@ import {
   type TableDescription,
 } from 'decoraft/internal/features/dump';
 import type { Program } from 'decoraft/internal/node';
+import { basename } from 'pathe';
 import { UsageError } from '../command.js';
 import { type Manifest, readLines } from './folder.js';
-import { adaptCsvCell, adaptValue, findDigits, parseExactJson, tryParseJson } from './foreign-values.js';
+import {
+  adaptCsvCell,
+  adaptValue,
+  assertNoMongoTag,
+  findDigits,
+  parseExactJson,
+  tryParseJson,
+} from './foreign-values.js';
 import { describeHeader, type Header, matchHeader, type MatchedHeader } from './header.js';
 
 /** A machine in one group of the cluster. */
@@ -74,13 +82,15 @@ export interface Pass {
   hasBegunTimers(dumped: DumpedTable): Promise<boolean>;
   /** Notes rows that cannot be imported. The reason follows the word "because", and names the remedy. */
   leaveOut(table: string, reason: string, count?: number): void;
+  /** Notes any other part of a dump that an import cannot carry over. */
+  noteLoss(sentence: string): void;
   /** Loads the user's classes, which only an older dump needs. */
   loadProgram(): Promise<Program>;
   /** Returns `undefined` if `work` throws, and reports that as a problem. */
   attempt<Result>(place: string, work: () => Result): Result | undefined;
   /** Whether there are enough problems to show. */
   isStopped(): boolean;
-  showProgress(path: string, done: number, total: number): void;
+  showProgress(name: string, done: number, total: number): void;
 }
 
 /** The data for one machine, or one of Decoraft's own tables. */
@@ -105,6 +115,8 @@ export interface DumpedTable {
 
 export interface ImportFile {
   readonly path: string;
+  /** The user's name for it, if `path` is a temporary file. */
+  readonly name?: string;
   /** Precedes the number of a line in a problem. */
   readonly label: string;
   /** The origin of the values. A dump needs no conversion, and CSV has only texts. */
@@ -124,11 +136,15 @@ export interface Row extends Pick<Item, 'length' | 'place'> {
 
 export async function* readRows(
   pass: Pass,
-  { dumped, format, label, path }: ImportFile,
+  { dumped, format, label, path, name = basename(path) }: ImportFile,
 ): AsyncGenerator<Row, undefined> {
   const { size } = await stat(path);
   const table = format === 'dump' ? dumped?.table : undefined;
-  for await (const lines of readLines(path, table, (done) => pass.showProgress(path, done, size))) {
+  if (table && hasSharedObjects(dumped!))
+    pass.noteLoss(
+      `${table.name}: each object that is stored in several places becomes a separate copy in each.`,
+    );
+  for await (const lines of readLines(path, table, (done) => pass.showProgress(name, done, size))) {
     for (const { number, text } of lines) {
       if (pass.isStopped()) return;
       const place = `${label}${number}`;
@@ -136,6 +152,14 @@ export async function* readRows(
       if (row) yield row;
     }
   }
+}
+
+/** The manifest of 1.0.0-rc.6 only has the warning. */
+function hasSharedObjects({ manifest, table }: DumpedTable): boolean {
+  return (
+    table.hasSharedObjects ??
+    manifest.warnings.some((line) => line.startsWith(`${table.name} has objects that`))
+  );
 }
 
 function parseRow(text: string, place: string, format: ImportFile['format']): Row {
@@ -367,6 +391,7 @@ export class RowReader {
 function readText(cells: Cells, column: string): string | undefined {
   const cell = cells[column] ?? undefined;
   if (cell === undefined || typeof cell === 'string') return cell;
+  assertNoMongoTag(cell, `${column}: `);
   const digits = findDigits(cell) ?? '';
   if (/^-?\d+$/.test(digits)) return digits;
   throw new Error(

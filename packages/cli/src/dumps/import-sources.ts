@@ -1,7 +1,6 @@
 /** Finds out what the arguments of `decoraft import` are: dumps, some of their files, other files, or a query. */
 import { statSync } from 'node:fs';
-import { TIMERS_TABLE } from 'decoraft/internal/features/dump';
-import { MESSAGES_TABLE, POSITIONS_TABLE } from 'decoraft/internal/protocol';
+import { MESSAGES_TABLE, POSITIONS_TABLE, TIMERS_TABLE } from 'decoraft/internal/protocol';
 import { dirname, parse, relative } from 'pathe';
 import { UsageError } from '../command.js';
 import type { Invocation } from '../history/history-command.js';

@@ -1,5 +1,6 @@
 import { Option } from 'commander';
 import { type Cluster, Secret } from 'decoraft/client';
+import { PAUSE_SERVICE, PauseServiceClient } from 'decoraft/features/pauses';
 import type { ImportDestination } from 'decoraft/internal/features/dump';
 import type { Program } from 'decoraft/internal/node';
 import {
@@ -13,6 +14,7 @@ import {
   MESSAGES_TABLE,
 } from 'decoraft/internal/protocol';
 import { createAddressesOption, parseAddressList, withCluster } from '../cluster/cluster-command.js';
+import { type Connection, listGroups, useAdmin } from '../cluster/groups.js';
 import { type CliCommand, EXIT, type ExitCode, parseText } from '../command.js';
 import { CREDENTIALS_HELP } from '../credentials.js';
 import { APP_HELP, loadApp } from '../history/app.js';
@@ -66,7 +68,11 @@ export const importCommand: CliCommand<ImportFlags> = {
       .option('--skip-existing', 'Keep existing data that differs, without an error.')
       .option(
         '--leave-out',
-        'Import a dump without the parts that cannot be carried over, such as runs of workflows.',
+        'Import a dump without the parts that cannot be carried over, such as runs of workflows, and the sharing of objects.',
+      )
+      .option(
+        '--run-pending',
+        "Run the dump's timers, messages and jobs at once. By default, the machines that receive them are paused.",
       )
       .option('--dry-run', 'Import into a temporary copy of the cluster, and report the result.')
       .addOption(createAddressesOption())
@@ -87,7 +93,11 @@ async function runImport(invocation: Invocation<ImportFlags>, paths: readonly st
   if (!options.dryRun) {
     const connection = { addresses: parseAddressList(options.addresses), terminal, timeoutMs: TIMEOUT_MS };
     return withCluster(connection, (cluster) =>
-      importAll(invocation, new Importer(invocation, toDestination(cluster, signal), loadProgram), sources),
+      importAll(
+        invocation,
+        new Importer(invocation, toDestination(cluster, connection, signal), loadProgram),
+        sources,
+      ),
     );
   }
   const program = await loadProgram();
@@ -99,9 +109,20 @@ async function runImport(invocation: Invocation<ImportFlags>, paths: readonly st
   }
 }
 
-function toDestination(cluster: Cluster, signal: AbortSignal): ImportDestination {
+function toDestination(cluster: Cluster, connection: Connection, signal: AbortSignal): ImportDestination {
   const options = { signal, timeoutMs: TIMEOUT_MS };
+  const withPauses = <Result>(group: string, work: (pauses: PauseServiceClient) => Promise<Result>) =>
+    useAdmin(connection, group, (admin) => work(new PauseServiceClient(admin, PAUSE_SERVICE)));
   return {
+    async isPaused(group, machine) {
+      const machines = await withPauses(group, (pauses) => pauses.list());
+      return machines.some(({ isPaused, name }) => isPaused && name === machine);
+    },
+    async hasData(group, machine) {
+      for (const part of await listGroups({ ...connection, group }))
+        if (await withPauses(part, (pauses) => pauses.hasData(machine))) return true;
+      return false;
+    },
     begin: (group, machine) =>
       cluster.group(group).command(toCall(BEGIN_IMPORT, machine), options) as Promise<ImportTarget>,
     store({ data, group, key, machine, origin, overwrites, version }) {
@@ -130,9 +151,9 @@ async function importAll(
   const { problems } = importer;
   let hasStored = false;
   let isComplete = false;
+  let pauses: readonly string[] = [];
   const refuseLeftOut = (lines: readonly string[]): void => {
-    if (lines.length > 0 && !leaveOut)
-      problems.push(...lines, 'To import the rest without these rows, add --leave-out.');
+    if (lines.length > 0 && !leaveOut) problems.push(...lines, 'To import the rest anyway, add --leave-out.');
   };
   const run = async (store: () => Promise<readonly string[]>): Promise<void> => {
     if (problems.length > 0) return;
@@ -145,6 +166,8 @@ async function importAll(
   try {
     for (const source of sources) await importer.check(source);
     refuseLeftOut(importer.takeLeftOut());
+    if (problems.length === 0) await importer.planPauses();
+    if (problems.length === 0) pauses = await importer.pause();
     // A message may create its receiver, or cancel one of its timers.
     const messages = sources.filter(({ machine }) => machine === MESSAGES_TABLE);
     for (const source of sources) if (!messages.includes(source)) await run(() => importer.store(source));
@@ -152,6 +175,7 @@ async function importAll(
     for (const source of messages) await run(() => importer.store(source));
     isComplete = problems.length === 0;
   } finally {
+    for (const line of pauses) print(line);
     for (const problem of problems) printError(problem);
     if (!isComplete)
       printError(

@@ -1,18 +1,19 @@
 /** Reads each source twice: first to check all rows, and then to send them. So a wrong type changes nothing. */
 import { getErrorMessageWithoutCode } from 'decoraft/internal/base';
-import { type ImportDestination, TIMERS_TABLE } from 'decoraft/internal/features/dump';
+import type { ImportDestination } from 'decoraft/internal/features/dump';
 import {
   DEFAULT_GROUP,
   type ImportedPart,
   POSITIONS_TABLE,
   STEPS_TABLE,
+  TIMERS_TABLE,
   toJson,
 } from 'decoraft/internal/protocol';
 import { encodeImportedData, toActivatedOperations } from 'decoraft/internal/features/replay';
-import { basename } from 'pathe';
 import type { Invocation } from '../history/history-command.js';
 import { formatCount, formatNumber } from '../output.js';
 import type { DumpedTable, Item, Pass, Source, Target, Whole } from './import-file.js';
+import { PendingWork } from './pending-work.js';
 import { sendWhole } from './send-whole.js';
 
 const MAX_PROBLEMS = 20;
@@ -33,6 +34,7 @@ export interface ImporterFlags {
   readonly into?: string;
   readonly overwrite?: true;
   readonly skipExisting?: true;
+  readonly runPending?: true;
 }
 
 type Outcome = (typeof OUTCOMES)[number] | 'failed';
@@ -50,6 +52,9 @@ export class Importer {
   readonly #loadProgram: Pass['loadProgram'];
   /** The numbers of rows that cannot be imported, by table and reason. */
   readonly #leftOut = new Map<string, Map<string, number>>();
+  /** Further losses, each as a sentence. */
+  readonly #losses = new Set<string>();
+  readonly #work: PendingWork;
   /** By group and machine. */
   readonly #targets = new Map<string, Promise<Target>>();
   /** The machines for which a file has only rows or messages, and their instances that have kept other fields. */
@@ -67,6 +72,7 @@ export class Importer {
     this.#loadProgram = loadProgram;
     this.#invocation = invocation;
     this.#destination = destination;
+    this.#work = new PendingWork(destination);
   }
 
   async check(source: Source): Promise<void> {
@@ -80,6 +86,21 @@ export class Importer {
         this.#addProblem(place, `has the same key as ${first}; remove one, or choose another key`);
       else if (firstPlaces.size < MAX_COMPARED_KEYS) firstPlaces.set(id, place);
     }
+    const { dumped, timers = [] } = source;
+    if (!dumped || timers.length === 0) return;
+    const isStored = await this.#hasBegunTimers(dumped);
+    for (const { group, table } of new Set(timers.map(({ target }) => target)))
+      this.#work.add({ group, machine: table.name, dumped, isStored });
+  }
+
+  /** Must follow the checks. Adds a problem for each machine that would run pending work, and must not be paused. */
+  async planPauses(): Promise<void> {
+    if (!this.#invocation.options.runPending) this.problems.push(...(await this.#work.plan()));
+  }
+
+  /** Must precede all data. Returns a line for each paused machine. */
+  pause(): Promise<readonly string[]> {
+    return this.#work.pause();
   }
 
   /** Returns a line with the numbers of rows for each table. */
@@ -104,7 +125,9 @@ export class Importer {
         ([reason, count]) => `${table}: ${formatCount(count, 'row')} left out, because ${reason}.`,
       ),
     );
+    lines.push(...this.#losses);
     this.#leftOut.clear();
+    this.#losses.clear();
     return lines;
   }
 
@@ -121,6 +144,7 @@ export class Importer {
     const { name, place, whole } = read;
     try {
       const counts = await sendWhole(this.#destination, read, { group, isTrial, overwrites });
+      if (isTrial) this.#work.addWhole(read, group, (counts.unchanged ?? counts.kept) !== undefined);
       if (name !== POSITIONS_TABLE)
         for (const [status, count] of Object.entries(counts)) this.#count(name, status as Outcome, count);
       if (counts.kept && !skipExisting) this.#addProblem(place, explainKept(read));
@@ -131,6 +155,10 @@ export class Importer {
       else if (ROW_ERRORS.includes(code)) this.#addProblem(place, reason);
       else throw thrown;
     }
+  }
+
+  async #hasBegunTimers(dumped: DumpedTable): Promise<boolean> {
+    return !this.#invocation.options.overwrite && (await this.#markTimers(dumped, { isTrial: true }));
   }
 
   /** Stores the receipt that precedes the timers of a table. Returns whether it existed. */
@@ -175,10 +203,10 @@ export class Importer {
           if (Object(thrown).code !== 'NotFound') throw thrown;
           return undefined;
         }),
-      hasBegunTimers: async (dumped) =>
-        !options.overwrite && (await this.#markTimers(dumped, { isTrial: true })),
+      hasBegunTimers: (dumped) => this.#hasBegunTimers(dumped),
       isKept: (target, key) => this.#getKeptKeys(target).has(key),
       leaveOut: (table, reason, count) => this.#leaveOut(table, reason, count),
+      noteLoss: (sentence) => void this.#losses.add(sentence),
       loadProgram: this.#loadProgram,
       attempt: (place, work) => {
         try {
@@ -192,7 +220,7 @@ export class Importer {
         signal.throwIfAborted();
         return this.problems.length >= MAX_PROBLEMS;
       },
-      showProgress: (path, done, total) => showProgress({ step, group: basename(path), done, total }),
+      showProgress: (name, done, total) => showProgress({ step, group: name, done, total }),
     };
   }
 

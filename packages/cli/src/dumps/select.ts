@@ -45,7 +45,10 @@ export function runSelect(
     if (ambiguous.length > 0) await checkAmbiguity(connection, ambiguous, run);
     await connection.run('COMMIT');
     const { names, path } = await writeRows(scratch, JSON.stringify);
-    return { file: { path, label: 'row ', format: 'select', header: { place: '--sql', names } }, opened };
+    return {
+      file: { path, name: '--sql', label: 'row ', format: 'select', header: { place: '--sql', names } },
+      opened,
+    };
   });
 }
 
@@ -59,18 +62,24 @@ export function convertFile(
     const { connection, folder } = scratch;
     if (format === 'csv') {
       const path = join(folder, ROWS_FILE);
-      return { path, label: `${file.label}:`, format, header: await convertCsv(scratch, file, path) };
+      return {
+        path,
+        name: file.label,
+        label: `${file.label}:`,
+        format,
+        header: await convertCsv(scratch, file, path),
+      };
     }
     const label = `${file.label}, row `;
     if (format === 'json') {
       const texts = selectJsonTexts(quotePath(file.path), await getJsonOptions(file.path));
       await connection.run(`CREATE TABLE _rows AS ${texts}`);
       const { path } = await writeRows(scratch, ({ json }) => String(json).replaceAll(/[\r\n]/g, ' '));
-      return { path, label, format };
+      return { path, name: file.label, label, format };
     }
     await connection.run(`CREATE TABLE _rows AS FROM parquet_scan(${quotePath(file.path)})`);
     const { names, path } = await writeRows(scratch, JSON.stringify);
-    return { path, label, format: 'select', header: { place: file.label, names } };
+    return { path, name: file.label, label, format: 'select', header: { place: file.label, names } };
   });
 }
 

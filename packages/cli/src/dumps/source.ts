@@ -1,7 +1,7 @@
 /** The origin of the data of `dump`, `sql` and a dry run of `import`: a running cluster, or a backup. */
 import type { Command } from 'commander';
 import type { CopyOptions } from 'decoraft/internal/features/dump';
-import { takeBackup } from 'decoraft/server';
+import { copyCluster } from 'decoraft/internal/features/backup';
 import { createAddressesOption, parseAddressList } from '../cluster/cluster-command.js';
 import { parseText, UsageError } from '../command.js';
 import { readCredentials } from '../credentials.js';
@@ -37,8 +37,15 @@ export function addSourceOptions(command: Command): Command {
     .option('--app <module>', APP_HELP, parseText);
 }
 
-/** Takes a temporary backup, unless the flags name one. */
-export async function prepareCopy(invocation: Invocation<SourceFlags>): Promise<CopyOptions> {
+/**
+ * Copies the running cluster, unless the flags name a backup.
+ *
+ * @param tables If set, that copy may lack the rows of machines without such a table.
+ */
+export async function prepareCopy(
+  invocation: Invocation<SourceFlags>,
+  tables?: readonly string[],
+): Promise<CopyOptions> {
   const {
     createTemporaryDirectory: createDirectory,
     from,
@@ -52,7 +59,12 @@ export async function prepareCopy(invocation: Invocation<SourceFlags>): Promise<
     return { ...common, from, at, cluster, ...(await findErasures(invocation)) };
   if (at ?? cluster ?? erasures)
     throw new UsageError('--at, --cluster and --erasures apply to a backup; add --from');
-  return { ...common, from: await copyCluster(invocation), erasures: 'none' };
+  return {
+    ...common,
+    from: await download(invocation, tables),
+    erasures: 'none',
+    mayBePartial: tables !== undefined,
+  };
 }
 
 /** A backup still has the data that was erased after it. */
@@ -61,20 +73,26 @@ async function findErasures(invocation: Invocation<SourceFlags>): Promise<Partia
   const { addresses, erasures } = options;
   if (erasures !== undefined || !addresses) return { erasures: resolveErasures(erasures, terminal) };
   terminal.printError('Reading the erasures of the running cluster. To do without it, pass --erasures.');
-  return { laterBackup: await copyCluster(invocation) };
+  return { laterBackup: await download(invocation, undefined) };
 }
 
-async function copyCluster(invocation: Invocation<SourceFlags>): Promise<string> {
+async function download(
+  invocation: Invocation<SourceFlags>,
+  tables: readonly string[] | undefined,
+): Promise<string> {
   const { createTemporaryDirectory, options, showProgress, signal, terminal } = invocation;
   const from = parseAddressList(options.addresses);
   const to = await createTemporaryDirectory();
-  await takeBackup({
-    ...readCredentials(terminal),
-    from,
-    to,
-    signal,
-    onProgress: ({ description: { dataBytes, group }, doneBytes }) =>
-      showProgress({ step: 'copying', group, done: doneBytes, total: dataBytes }),
-  });
+  await copyCluster(
+    {
+      ...readCredentials(terminal),
+      from,
+      to,
+      signal,
+      onProgress: ({ description: { dataBytes, group }, doneBytes }) =>
+        showProgress({ step: 'copying', group, done: doneBytes, total: dataBytes }),
+    },
+    { tables },
+  );
   return to;
 }

@@ -93,7 +93,8 @@ async function loadTables(
   const selects = ({ name }: { readonly name: string }): boolean =>
     words.has(name.toLowerCase()) || READS_CATALOG.test(query);
   const folder = given ?? (await invocation.createTemporaryDirectory());
-  const manifest = await (given ? readDumpManifest(folder) : writeFolder(invocation, folder, selects));
+  const names = READS_CATALOG.test(query) ? undefined : [...words];
+  const manifest = await (given ? readDumpManifest(folder) : writeFolder(invocation, folder, selects, names));
   const omitted = (given ? manifest.tables.map(({ name }) => name) : manifest.omitted).filter(
     (name) => !selects({ name }),
   );

@@ -5,9 +5,35 @@ const COMMANDS = 'test/features/dump/commands.slow.test.ts';
 const IMPORT_DUMP = 'test/features/dump/import-dump.slow.test.ts';
 const IMPORT_SELECT = 'test/features/dump/import-select.slow.test.ts';
 const MOVE = 'test/features/dump/move.slow.test.ts';
+const PARTIAL_COPY = 'test/features/dump/partial-copy.slow.test.ts';
+const SECOND_COPY = 'test/features/dump/second-copy.slow.test.ts';
 const RECORDS = 'test/features/dump/records.slow.test.ts';
 
 export const DUMPS: readonly Mutation[] = [
+  {
+    name: 'copy: a dump reads a machine whose rows were left out',
+    file: `${SOURCE}/features/dump/dump.ts`,
+    find: 'tables.length > 0 && replica.rows.omitted',
+    replace: 'tables.length < 0 && replica.rows.omitted',
+    test: PARTIAL_COPY,
+    title: 'is refused by a restore',
+  },
+  {
+    name: 'copy: a partial one counts as a backup',
+    file: `${SOURCE}/features/backup/backup.ts`,
+    find: 'if (!copy) this',
+    replace: 'this',
+    test: PARTIAL_COPY,
+    title: 'is refused by a restore',
+  },
+  {
+    name: 'copy: an import pauses a machine that has data',
+    file: `${SOURCE}/features/pauses/has-data.ts`,
+    find: 'store.status.count > 0',
+    replace: 'store.status.count < 0',
+    test: SECOND_COPY,
+    title: 'pauses no machine that has data',
+  },
   {
     name: 'import: fields are overwritten without a request',
     file: `${SOURCE}/toolkit/state-machine/features/operator/import-writer.ts`,

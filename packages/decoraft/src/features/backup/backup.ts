@@ -15,6 +15,7 @@ import type { RpcServer } from '../../toolkit/rpc/server/index.js';
 import { ServerGroups } from '../../toolkit/server/index.js';
 import { exportSnapshot, type NodeLog } from '../../toolkit/storage/index.js';
 import { findTable } from '../placement/index.js';
+import { listUnreadMachines } from './table-owners.js';
 
 /** Name of the server stream that serves backups. Never rename it. */
 export const BACKUP_METHOD = 'backup';
@@ -24,6 +25,12 @@ export const BACKUP_ENTRIES_METHOD = 'backup-entries';
 
 /** Name of the unary method that lists the groups which a group has placed. Only `main` has any. */
 export const PLACED_GROUPS_METHOD = 'placed-groups';
+
+/** The payload with which a dump requests its temporary copy. A node of 1.0.0-rc.6 ignores it, and sends everything. */
+export interface CopyRequest {
+  /** The rows of machines without such a table may be left out. By default, none are. */
+  readonly tables?: readonly string[] | undefined;
+}
 
 /** The first item of the stream that is not empty. */
 export interface BackupHeader extends Omit<SnapshotHeader, 'group'> {
@@ -65,7 +72,8 @@ export class BackupService implements Service {
         kind: 'stream',
         name: BACKUP_METHOD,
         access: [ADMIN_ROLE],
-        handle: (_, context) => this.#stream(context),
+        handle: (payload, context) =>
+          this.#stream(context, payload.length > 0 ? (decodeValue(payload) as CopyRequest) : undefined),
       },
       {
         kind: 'stream',
@@ -122,25 +130,32 @@ export class BackupService implements Service {
     }
   }
 
-  async *#stream({ caller, signal }: CallContext): AsyncGenerator<Uint8Array> {
+  async *#stream({ caller, signal }: CallContext, copy: CopyRequest | undefined): AsyncGenerator<Uint8Array> {
     const { ports } = this.#group;
     const { log, node } = this.#getRunning();
-    ports.logger.log('warn', 'an operator copies all data, for a backup or a dump', {
-      principal: caller?.principal.id,
-    });
+    ports.logger.log(
+      'warn',
+      `an operator copies ${copy?.tables ? 'some tables' : 'all data'}, for a backup or a dump`,
+      {
+        principal: caller?.principal.id,
+      },
+    );
     const preparing = takeCurrentSnapshot(node, log, signal);
     let release: (() => void) | undefined;
     try {
       while (await this.#isPending(preparing)) yield NO_BYTES;
       const stored = await preparing;
       // After the snapshot, because a split may begin in the meantime.
-      const needsEntries =
+      const isSplit =
         node.replica.features.ownership.hasNeighbours ||
         !!findTable(node)
           ?.view()
           .groups.some(({ split }) => split);
-      if (needsEntries) release = node.snapshots.holdLog();
-      const snapshot = await exportSnapshot(stored, ports.soon);
+      if (isSplit) release = node.snapshots.holdLog();
+      const omitted = copy?.tables && listUnreadMachines(node.replica, copy.tables);
+      const snapshot = await exportSnapshot(stored, ports.soon, omitted);
+      // An entry may need any row. So the snapshots of a partial copy must fit together as they are.
+      const needsEntries = isSplit && !snapshot.isPartial;
       const { configuration, dataBytes, index, term } = snapshot;
       yield encodeValue({
         configuration,
@@ -159,7 +174,7 @@ export class BackupService implements Service {
         for (let at = 0; at < chunk.length; at += MAX_ITEM_BYTES)
           yield chunk.subarray(at, at + MAX_ITEM_BYTES);
       }
-      this.#group.meters.lastBackupMs = ports.clock.now();
+      if (!copy) this.#group.meters.lastBackupMs = ports.clock.now();
       yield new TextEncoder().encode(String(checksum));
       if (needsEntries && !signal.aborted)
         await new Promise<void>((resolve) => onAbort(signal, () => resolve()));

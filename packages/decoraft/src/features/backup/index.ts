@@ -23,5 +23,7 @@ export {
   type BackupProgress,
   takeBackup,
   type TakeBackupOptions,
+  copyCluster,
 } from './take-backup.js';
 export { countBytes } from './count-bytes.js';
+export { toSqlName } from './table-owners.js';

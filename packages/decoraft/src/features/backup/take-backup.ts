@@ -38,7 +38,13 @@ import {
 import { explainMissingFeature } from '../../toolkit/server/index.js';
 import type { ObjectStore } from '../../toolkit/storage/index.js';
 import { downloadFiles } from '../files/index.js';
-import { BACKUP_ENTRIES_METHOD, BACKUP_METHOD, type BackupHeader, PLACED_GROUPS_METHOD } from './backup.js';
+import {
+  BACKUP_ENTRIES_METHOD,
+  BACKUP_METHOD,
+  type BackupHeader,
+  type CopyRequest,
+  PLACED_GROUPS_METHOD,
+} from './backup.js';
 import { countBytes } from './count-bytes.js';
 
 /** Options of {@link takeBackup}. A cluster with authentication requires credentials with the role `decoraft:admin`. */
@@ -92,6 +98,7 @@ interface Download extends TakeBackupOptions {
   readonly channels: ChannelPool;
   readonly add: AddSnapshot;
   readonly openFiles: OpenFiles;
+  readonly copy: CopyRequest | undefined;
 }
 
 /** One attempt with one node. */
@@ -134,7 +141,15 @@ const BACKOFF = { baseMs: 50, maxMs: 500 } as const;
  *   `Unavailable` with the last reason if no address served a group, no member supplied the files, or the store failed, `Unauthenticated`,
  *   `DiskFull`, `PermissionDenied`, `DiskFailed`; the signal's reason.
  */
-export async function takeBackup(options: TakeBackupOptions): Promise<readonly BackupDescription[]> {
+export function takeBackup(options: TakeBackupOptions): Promise<readonly BackupDescription[]> {
+  return copyCluster(options, undefined);
+}
+
+/** With a request, writes the temporary copy of a dump. That lacks the files of `sendFile`, and counts as no backup. */
+export async function copyCluster(
+  options: TakeBackupOptions,
+  copy: CopyRequest | undefined,
+): Promise<readonly BackupDescription[]> {
   const { from, groups, key, secret, signal, tls, to, token, transport } = options;
   if (from.length === 0) throw new DecoraftError('InvalidArgument', 'a backup needs the address of a node');
   if (groups?.length === 0) throw new DecoraftError('InvalidArgument', 'a backup needs at least one group');
@@ -152,7 +167,7 @@ export async function takeBackup(options: TakeBackupOptions): Promise<readonly B
   try {
     let descriptions: readonly BackupDescription[] = [];
     await writeNewArchive(to, { key, signal }, async (add, openFiles) => {
-      descriptions = await downloadAll({ ...options, channels, add, openFiles });
+      descriptions = await downloadAll({ ...options, channels, add, openFiles, copy });
     });
     return descriptions;
   } catch (thrown) {
@@ -185,7 +200,7 @@ async function downloadAll(options: Omit<Download, 'group'>): Promise<readonly B
   let hasFiles = false as boolean;
   async function downloadGroup(attempt: Attempt): Promise<BackupDescription> {
     // The files precede `main`, so that a backup which can be restored has them.
-    if (attempt.group === DEFAULT_GROUP) hasFiles = await addFiles(attempt);
+    if (attempt.group === DEFAULT_GROUP && !options.copy) hasFiles = await addFiles(attempt);
     return download(attempt, tails);
   }
   // Groups may be created or split in the meantime.
@@ -272,8 +287,9 @@ async function listPlacedGroups({ address, channel, group, signal, timeout }: At
 }
 
 async function download(attempt: Attempt, tails: Map<string, Tail>): Promise<BackupDescription> {
-  const { add, address, channel, group, onProgress, signal, timeout } = attempt;
-  const items = channel.stream(serviceId(groupServiceName(group)), methodId(BACKUP_METHOD), NO_BYTES, {
+  const { add, address, channel, copy, group, onProgress, signal, timeout } = attempt;
+  const request = copy ? encodeValue(copy) : NO_BYTES;
+  const items = channel.stream(serviceId(groupServiceName(group)), methodId(BACKUP_METHOD), request, {
     signal,
   });
   const iterator = timeout.watch(items, `${address} stopped sending data`);

@@ -1,4 +1,4 @@
-import { DecoraftError } from '../../toolkit/base/index.js';
+import { DecoraftError, hasCode } from '../../toolkit/base/index.js';
 import {
   DEFAULT_GROUP,
   type DeliverProposal,
@@ -14,7 +14,9 @@ import {
 import { listMessagesInFlight, Split, type SplitState } from '../split/index.js';
 import { CacheBudget, type Message, type Replica } from '../../toolkit/state-machine/index.js';
 import {
+  assertWhole,
   type Chain,
+  createPartialCopyError,
   createLocalSupervisor,
   findLine,
   findMachines,
@@ -29,6 +31,7 @@ import {
   type Relations,
   type Repeater,
   Replay,
+  type ReplayOptions,
   type RestoreOptions,
   selectAll,
   type Selection,
@@ -39,7 +42,7 @@ import {
 /** Each entity is used once, so a larger cache would only take memory. */
 const CACHE_BYTES = 16 * 2 ** 20;
 
-export interface CopyOptions extends Selection {
+export interface CopyOptions extends Selection, Pick<ReplayOptions, 'mayBePartial' | 'mostlyReads'> {
   /** A backup or a data directory. */
   readonly from: RestoreOptions['from'];
   /** See `RestoreOptions.erasures`. A `laterBackup` of the same line makes it optional. */
@@ -73,7 +76,7 @@ export class ClusterCopy {
     const copy = new ClusterCopy(node, options);
     const source = await openSource(options.from, options);
     const selected = await selectAll(source, options, source.groups);
-    const cut = hasPlacement(node) ? await fitTogether(source, selected, copy.#withReplay) : selected;
+    const cut = hasPlacement(node) ? await copy.#fitTogether(source, selected) : selected;
     for (const part of [...cut.keys()].toSorted((one, other) => getPartNumber(one) - getPartNumber(other))) {
       const { position } = cut.get(part)!;
       if (position) copy.#positions.set(part, position);
@@ -151,6 +154,19 @@ export class ClusterCopy {
     );
   }
 
+  /** A partial copy has no entries, so its parts only fit if they have sent each other nothing between their snapshots. */
+  async #fitTogether(
+    source: Source,
+    selected: Parameters<typeof fitTogether>[1],
+  ): ReturnType<typeof fitTogether> {
+    try {
+      return await fitTogether(source, selected, this.#withReplay);
+    } catch (thrown) {
+      const isMisfit = this.#options.mayBePartial && hasCode(thrown, 'NotFound');
+      throw isMisfit ? createPartialCopyError('a common moment of the parts', thrown) : thrown;
+    }
+  }
+
   /** Returns `undefined` for the backup of another cluster, such as a test cluster, whose erasures do not apply. */
   async #openLater(source: Source): Promise<ClusterCopy | undefined> {
     const { createDirectory, laterBackup: from, onProgress, signal } = this.#options;
@@ -158,6 +174,7 @@ export class ClusterCopy {
     const later = await ClusterCopy.open(this.#node, {
       from,
       erasures: 'none',
+      mostlyReads: true,
       createDirectory,
       onProgress,
       signal,
@@ -181,10 +198,12 @@ export class ClusterCopy {
   }
 
   async #openReplay(chain: Chain): Promise<Replay> {
-    const { createDirectory, onProgress, signal } = this.#options;
+    const { createDirectory, mayBePartial, mostlyReads, onProgress, signal } = this.#options;
     return Replay.open({
       ...findMachines(this.#node, chain.group),
       chain,
+      mayBePartial,
+      mostlyReads,
       cache: this.#cache,
       scratchDirectory: await createDirectory(),
       signal,
@@ -222,6 +241,7 @@ function finishHandOver(child: Replica, name: string, parent: SplitState): void 
 
 /** Applies an entry that no cluster has. */
 export function applyLocally(replica: Replica, proposal: Proposal): void {
+  assertWhole(replica, 'an entry');
   const data = encodeTimestampedProposal(replica.time, encodeProposal(proposal));
   replica.apply({ index: replica.appliedIndex + 1, term: 0, data });
 }

@@ -13,6 +13,7 @@ import {
   MESSAGES_TABLE,
   parseSchema,
   parseStateTypes,
+  TIMERS_TABLE,
 } from '../../toolkit/protocol/index.js';
 import { decodeValue } from '../../toolkit/rpc/index.js';
 import {
@@ -26,7 +27,7 @@ import {
   type Replica,
 } from '../../toolkit/state-machine/index.js';
 import { findTable } from '../placement/index.js';
-import type { NodeCode } from '../replay/index.js';
+import { createPartialCopyError, type NodeCode } from '../replay/index.js';
 import { ClusterCopy, type CopyOptions } from './cluster-copy.js';
 import { Layout } from './layout.js';
 import {
@@ -47,7 +48,6 @@ const MAX_DATE_MS = 8.64e15;
 
 /** Returns the columns of one of Decoraft's own tables, whose rows have this type. */
 export const toLayout = (type: string): Layout => new Layout(new DeclaredType([parseSchema(type)]));
-export const TIMERS_TABLE = '_timers';
 export const TIMERS = toLayout(
   '{ machine: string; key?: string; command: string; args: unknown[]; due: Date; id: number; principal?: { id: string; roles: string[] } }',
 );
@@ -89,7 +89,7 @@ type Steps = Generator<void, void>;
 
 /** Throws like `restoreBackup`, and the errors of `write`. */
 export async function dump(node: NodeCode, options: DumpOptions): Promise<DumpResult> {
-  return new Dumper(await ClusterCopy.open(node, options), options).run();
+  return new Dumper(await ClusterCopy.open(node, { ...options, mostlyReads: true }), options).run();
 }
 
 class Dumper {
@@ -136,7 +136,7 @@ class Dumper {
     for (const { name, source } of selected.filter(({ hasCopiedObjects }) => hasCopiedObjects))
       if (!source.importObstacle)
         this.#warn(
-          `${name} has objects that are stored in several places. An import creates a copy for each place.`,
+          `${name} has objects that are stored in several places. An import needs --leave-out, and creates a copy for each place.`,
         );
     return {
       timeMs: this.#copy.timeMs,
@@ -214,8 +214,11 @@ class Dumper {
 
   async #visitMachine(visited: Visited): Promise<void> {
     const { fields, machine, replica, rows } = visited;
-    const timers = this.#takesTimers(machine.id) ? this.#timers : undefined;
+    const hasTimers = (replica.entities.stores.get(machine.id)?.timerCount ?? 0) > 0;
+    const timers = hasTimers && this.#takesTimers(machine.id) ? this.#timers : undefined;
     const tables = [fields, ...rows.values(), timers].filter((table) => table !== undefined);
+    if (tables.length > 0 && replica.rows.omitted?.includes(machine.id >>> 0))
+      throw createPartialCopyError(`the dump of ${machine.name}`);
     const total = replica.machines.getInstances(machine.id).keys?.count ?? 1;
     const steps = this.#visitInstances(visited);
     const advance = (): boolean => {

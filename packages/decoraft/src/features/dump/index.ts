@@ -13,10 +13,10 @@
  *
  * The command line owns the files, and SQL.
  *
- * Builds on `placement`, `replay` and `split`.
+ * Builds on `backup`, `pauses`, `placement`, `replay` and `split`.
  */
 export { ClusterCopy, type CopyOptions } from './cluster-copy.js';
-export { dump, type DumpOptions, type DumpResult, TIMERS, TIMERS_TABLE, toLayout } from './dump.js';
+export { dump, type DumpOptions, type DumpResult, TIMERS, toLayout } from './dump.js';
 export { type Cells, COLUMN, getColumnType, Layout, readCell, type ReadValue } from './layout.js';
 export { ImportMigration, type MigrationOptions } from './migration.js';
 export { type ImportDestination, ImportRehearsal } from './rehearsal.js';

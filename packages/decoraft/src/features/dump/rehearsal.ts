@@ -15,6 +15,7 @@ import {
 } from '../../toolkit/protocol/index.js';
 import { decodeValue, encodeValue } from '../../toolkit/rpc/index.js';
 import type { Replica } from '../../toolkit/state-machine/index.js';
+import { hasData, Pauses } from '../pauses/index.js';
 import type { Replay } from '../replay/index.js';
 import { applyLocally, type ClusterCopy } from './cluster-copy.js';
 
@@ -36,6 +37,9 @@ export interface ImportDestination {
   store(request: ImportRequest): Promise<ImportResult>;
   /** `data` is the text of that property. Resolves when all parts of a split group have the result. */
   storePiece(group: string, piece: Omit<ImportPiece, 'data'>, data: string): Promise<ImportCounts>;
+  isPaused(group: string, machine: string): Promise<boolean>;
+  /** Whether any part of the group has data of the machine. */
+  hasData(group: string, machine: string): Promise<boolean>;
   /** Must be awaited after about a thousand requests. */
   drain?(): Promise<void>;
 }
@@ -91,6 +95,15 @@ export class ImportRehearsal implements ImportDestination {
   async storePiece(group: string, piece: Omit<ImportPiece, 'data'>, data: string): Promise<ImportCounts> {
     const [root] = await this.#openParts(group);
     return run(root!.replica, IMPORT_PIECE, [{ ...piece, data: new Secret(data) }]) as ImportCounts;
+  }
+
+  async isPaused(group: string, machine: string): Promise<boolean> {
+    const [root] = await this.#openParts(group);
+    return root!.replica.get(Pauses).names.includes(machine);
+  }
+
+  async hasData(group: string, machine: string): Promise<boolean> {
+    return (await this.#openParts(group)).some(({ replica }) => hasData(replica, machine));
   }
 
   async drain(): Promise<void> {

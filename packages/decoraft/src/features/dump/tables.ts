@@ -1,6 +1,7 @@
 /** The tables of a dump: their names, their columns, and the lines that wait to be written. */
 import { DecoraftError } from '../../toolkit/base/index.js';
 import { DEFAULT_GROUP, type StateTypes } from '../../toolkit/protocol/index.js';
+import { toSqlName } from '../backup/index.js';
 import { type Cells, COLUMN, type ColumnType, getColumnType, type Layout } from './layout.js';
 import { findTag, type JsonWriter } from './values.js';
 
@@ -25,6 +26,8 @@ export interface TableDescription extends TableSource {
   readonly name: string;
   readonly columns: Readonly<Record<string, ColumnType>>;
   readonly rowCount: number;
+  /** Whether JSON has turned one changeable object into several. A dump of 1.0.0-rc.6 lacks it. */
+  readonly hasSharedObjects?: boolean;
 }
 
 /** Says where a value is stored. */
@@ -61,6 +64,7 @@ export class DumpTable {
       ...this.source,
       columns: Object.fromEntries(this.#columns),
       rowCount: this.#rowCount,
+      hasSharedObjects: this.hasCopiedObjects,
     };
   }
 
@@ -136,7 +140,7 @@ export class DumpTables {
   }
 
   #chooseName({ field, machine }: TableSource): string {
-    const wanted = (field === undefined ? machine : `${machine}_${field}`).replaceAll(/[^\p{L}\p{N}]/gu, '_');
+    const wanted = toSqlName(field === undefined ? machine : `${machine}_${field}`);
     return toUniqueName(
       wanted,
       this.all.map(({ name }) => name),

@@ -103,7 +103,7 @@ class TooComplex extends Error {}
 
 /** Converts the values of one instance, or of one row. */
 export class JsonWriter {
-  /** Whether JSON has turned one object into several. */
+  /** Whether JSON has turned one object into several. Dates and frozen values do not count. */
   hasCopiedObjects = false;
   hasMaskedSecrets = false;
   readonly #revealsSecrets: boolean;
@@ -116,13 +116,14 @@ export class JsonWriter {
 
   /** Returns the input of `JSON.stringify`. */
   write(value: unknown, type: DeclaredType): unknown {
+    const hadCopiedObjects = this.hasCopiedObjects;
     try {
       this.#repeatedCount = 0;
-      const json = this.#write(value, type, 0);
-      this.hasCopiedObjects ||= this.#repeatedCount > 0;
-      return json;
+      return this.#write(value, type, 0);
     } catch (thrown) {
       if (!(thrown instanceof TooComplex)) throw thrown;
+      // The encoding of the state keeps the sharing within one value.
+      this.hasCopiedObjects = hadCopiedObjects;
       if (!this.#revealsSecrets && findSecrets(value).length > 0) return { $secret: this.#mask() };
       return { $encoded: toBase64(encodeState(value, 'the value')) };
     }
@@ -130,7 +131,11 @@ export class JsonWriter {
 
   /** Must be called for an object whose properties are written one by one. */
   noteObject(object: object): void {
-    this.hasCopiedObjects ||= this.#seen.has(object);
+    if (this.#seen.has(object)) {
+      this.#repeatedCount += 1;
+      // Freezing does not protect the entries of a Map or Set.
+      this.hasCopiedObjects ||= !Object.isFrozen(object) || object instanceof Map || object instanceof Set;
+    }
     this.#seen.add(object);
   }
 
@@ -147,8 +152,7 @@ export class JsonWriter {
   }
 
   #writeContainer(value: object, kind: string, type: DeclaredType, depth: number): unknown {
-    if (this.#seen.has(value)) this.#repeatedCount += 1;
-    this.#seen.add(value);
+    this.noteObject(value);
     if (depth > MAX_DEPTH || this.#repeatedCount > MAX_REPEATED_OBJECTS) throw new TooComplex();
     return convertParts(value, kind, type, (part, partType) => this.#write(part, partType, depth + 1));
   }
@@ -159,7 +163,9 @@ export class JsonWriter {
       return String(value);
     if (typeof value !== 'object' || value === null) return value ?? null;
     if (kind === 'secret') return this.#revealsSecrets ? readSecret(value as Secret) : this.#mask();
-    return kind === 'date' ? (value as Date).toJSON() : toBase64(getBytes(value));
+    if (kind === 'date') return (value as Date).toJSON();
+    this.noteObject(value);
+    return toBase64(getBytes(value));
   }
 
   #mask(): string {

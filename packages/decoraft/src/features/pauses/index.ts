@@ -22,3 +22,4 @@ export { PAUSE_SERVICE } from './client.js';
 export { isInHeldCopy } from './held-copy.js';
 export { PauseServiceClient } from './generated/pause-service.client.js';
 export { type PauseOrder, type PauseProposal, Pauses, pauseSnapshot } from './pauses.js';
+export { hasData } from './has-data.js';

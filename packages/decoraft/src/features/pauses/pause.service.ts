@@ -1,6 +1,7 @@
 import { withTimeout } from '../../toolkit/base/index.js';
 import { type OperatorRequest, OperatorService } from '../../toolkit/server/index.js';
 import { rpc } from '../../toolkit/service/index.js';
+import { hasData } from './has-data.js';
 import { type PauseProposal, Pauses } from './pauses.js';
 
 /** Below the time after which a caller repeats its request. */
@@ -20,6 +21,14 @@ export class PauseService extends OperatorService {
   @rpc list(): readonly PauseState[] {
     const { names, pausable } = this.request.member.replica.get(Pauses);
     return pausable.map((name) => ({ name, isPaused: names.includes(name) }));
+  }
+
+  /** Whether a machine has an entity, a row, a timer or a changed field in this part. An import pauses no such machine. */
+  @rpc async hasData(machine: string): Promise<boolean> {
+    const { reads, replica, snapshots } = this.request.leader;
+    await reads.linearize();
+    await snapshots.whenRestored();
+    return hasData(replica, machine);
   }
 
   /**

@@ -47,6 +47,8 @@ export { fitTogether, selectAll } from './plan-restore.js';
 export { createLocalSupervisor } from './read-ahead.js';
 export { readHead, type WithReplay } from './relations.js';
 export {
+  assertWhole,
+  createPartialCopyError,
   Replay,
   type ReplayedCommand,
   type ReplayedEntry,

@@ -38,7 +38,7 @@ import {
   type StateCheckDue,
 } from '../../toolkit/state-machine/index.js';
 import type { FeatureClass } from '../../toolkit/state-machine/replica.js';
-import { nodeDisk, RowDirectory } from '../../toolkit/storage/index.js';
+import { nodeDisk, RowDirectory, SortedRowFile } from '../../toolkit/storage/index.js';
 import { countBytes } from '../backup/index.js';
 import type { Chain, Start } from './history.js';
 import type { GroupMachines } from './machines.js';
@@ -53,6 +53,10 @@ export interface ReplayOptions extends GroupMachines, Pick<ReplicaOptions, 'cach
   readonly chain: Chain;
   /** A new directory for rows. The caller removes it after {@link Replay.close}. */
   readonly scratchDirectory: string;
+  /** Keeps the rows of a snapshot in a `SortedRowFile`, which is cheaper if few of them change. */
+  readonly mostlyReads?: boolean | undefined;
+  /** Accepts a snapshot that lacks the rows of whole machines. No entry runs after it. */
+  readonly mayBePartial?: boolean | undefined;
   /** Compares the state with every snapshot and logged hash on the way. */
   readonly verifies?: boolean;
   /** Continues after a call that differs from its first run. */
@@ -91,6 +95,16 @@ export interface ReplayedEntry {
 const OTHER_STATE = 'sessions, subscriptions and timers';
 const CODEC = { encode: encodeValue, decode: decodeValue };
 const ignore = async (): Promise<void> => {};
+
+/** The caller of a dump then copies all data, and repeats it. */
+export function createPartialCopyError(reader: string, cause?: unknown): DecoraftError {
+  const message = `the copy lacks rows that ${reader} may need; copy all data`;
+  return new DecoraftError('NotFound', message, { cause, data: { needsWholeCopy: true } });
+}
+
+export function assertWhole({ rows }: Replica, reader: string): void {
+  if (rows.omitted?.length) throw createPartialCopyError(reader);
+}
 
 /**
  * Runs a chain through the user's machines, with the `Replica` that nodes use. Holds the state and one batch
@@ -132,7 +146,15 @@ export class Replay {
     for (const [name, machine] of Object.entries(createInstances(machines)))
       replay.replica.register(name, machine);
     if (membership) replay.replica.register(MEMBER_REGISTRY_NAME, new MemberRegistry());
-    if (replay.replica.rows.isUsed) replay.replica.rows.useEngine(await replay.#rows.loadEngine());
+    const { rows } = replay.replica;
+    if (options.mayBePartial) rows.omitted = [];
+    if (rows.isUsed) {
+      const createEngine = await replay.#rows.loadEngine();
+      let fileCount = 0;
+      const createFile = () =>
+        new SortedRowFile(`${options.scratchDirectory}/sorted-${++fileCount}`, createEngine);
+      rows.useEngine(options.mostlyReads ? createFile : createEngine);
+    }
     replay.#emptyState = await Array.fromAsync(replay.replica.view().chunks());
     return replay;
   }
@@ -197,6 +219,7 @@ export class Replay {
     const { ignoresDigests, onProgress, signal, verifies } = this.#options;
     const first = this.replica.appliedIndex + 1;
     if (first > last) return;
+    assertWhole(this.replica, 'the next entry');
     const snapshots = new Map(verifies ? chain.starts.map(({ index, open }) => [index, open]) : []);
     const check = ignoresDigests ? undefined : new DigestCheck(this.replica);
     const ahead = new ReadAhead(chain, check);

@@ -66,6 +66,8 @@ export interface RowDatabase {
    * leaves traces.
    */
   rewrite?(options: RewriteOptions): Promise<void>;
+  /** Takes the next rows of a snapshot, before any other use. Absent if they need {@link write}. Throws the disk's errors. */
+  append?(rows: readonly Row[]): void;
   /** Discards the rows. Never throws. */
   close(): void;
 }

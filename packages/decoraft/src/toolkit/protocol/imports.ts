@@ -58,6 +58,9 @@ export const MAX_WHOLE_BYTES = 2 ** 30;
 /** The tables of a dump that belong to a group, and to none of its machines. Features add further ones. */
 export const MESSAGES_TABLE = '_messages';
 export const POSITIONS_TABLE = '_positions';
+
+/** The table of a dump that lists the timers of all machines. */
+export const TIMERS_TABLE = '_timers';
 /** No dump has this table. An import stores a row for its receipt, which marks a step as done. */
 export const STEPS_TABLE = '_steps';
 

@@ -9,18 +9,21 @@ import {
   type Row,
   type RowDatabase,
 } from '../base/index.js';
-import { ALL_ROWS, TOTALS_KEY } from './keys.js';
+import { ALL_ROWS, encodeUint32, TOTALS_KEY } from './keys.js';
 import { digestRow, ROW_HEAD_BYTES, RowTotals } from './totals.js';
 
 const CHUNK_BYTES = 2 ** 16;
 
-export function* writeFrames(rows: Iterable<Row>): Iterable<Uint8Array> {
+export const countFrameBytes = ([key, value]: Row): number => ROW_HEAD_BYTES + key.length + value.length;
+
+/** Each chunk has whole frames. All but the last have at least `chunkBytes`. */
+export function* writeFrames(rows: Iterable<Row>, chunkBytes = CHUNK_BYTES): Iterable<Uint8Array> {
   let writer = new ByteWriter();
   for (const [key, value] of rows) {
     writer.u16(key.length).u32(value.length).latin1(key).raw(value);
-    if (writer.length < CHUNK_BYTES) continue;
+    if (writer.length < chunkBytes) continue;
     yield writer.finish();
-    writer = new ByteWriter(2 * CHUNK_BYTES);
+    writer = new ByteWriter(2 * chunkBytes);
   }
   if (writer.length > 0) yield writer.finish();
 }
@@ -60,12 +63,21 @@ export function readTotals(checkpoint: RowDatabase): RowTotals {
   return RowTotals.decode(checkpoint.get(TOTALS_KEY) ?? NO_BYTES);
 }
 
-/** Yields the rows of a checkpoint. @throws DecoraftError `Corrupted` at the end, if their totals differ. */
-export function* readVerified(checkpoint: RowDatabase): Iterable<Row> {
+/**
+ * Yields the rows of a checkpoint, except those of the `omitted` machines.
+ *
+ * @throws DecoraftError `Corrupted` at the end, if their totals differ.
+ */
+export function* readVerified(checkpoint: RowDatabase, omitted: readonly number[] = []): Iterable<Row> {
   const totals = new RowTotals();
-  for (const row of checkpoint.scan(ALL_ROWS)) {
-    totals.add(digestRow(...row), 1);
-    yield row;
+  const recorded = readTotals(checkpoint).without(omitted);
+  const prefixes = recorded.machines.map(encodeUint32);
+  const ranges = omitted.length > 0 ? prefixes.map((from) => ({ from, to: `${from}\xff` })) : [ALL_ROWS];
+  for (const range of ranges) {
+    for (const row of checkpoint.scan(range)) {
+      totals.add(digestRow(...row), 1);
+      yield row;
+    }
   }
-  totals.assertRecorded(readTotals(checkpoint));
+  totals.assertRecorded(recorded);
 }

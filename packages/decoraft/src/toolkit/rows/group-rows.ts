@@ -12,6 +12,8 @@ export class GroupRows {
   isUsed = false;
   /** The machines whose rows only wait for {@link deleteHidden}. Reads find none of them. Replicated. */
   hidden = new Set<number>();
+  /** Only set for the temporary copy of a dump: the machines whose rows its last snapshot has lacked. */
+  omitted: readonly number[] | undefined;
   /** Shared with the entities, and with the other groups of the node. */
   readonly cache: CacheBudget;
   /** Only for `MachineRows`. A restore replaces it. */

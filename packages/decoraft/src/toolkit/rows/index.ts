@@ -19,7 +19,7 @@
  */
 export { CacheBudget, CacheItem } from './cache-budget.js';
 export { type CompactBytes, compactBytes, expandBytes } from './compact-bytes.js';
-export { FrameReader, readTotals, readVerified, writeFrames } from './frames.js';
+export { countFrameBytes, FrameReader, readTotals, readVerified, writeFrames } from './frames.js';
 export { GroupRows } from './group-rows.js';
 export { Intervals } from './intervals.js';
 export {
@@ -52,3 +52,4 @@ export type { RowImport } from './row-import.js';
 export { RowSource } from './row-source.js';
 export type { RowView } from './row-view.js';
 export { RowTotals } from './totals.js';
+export { overlayChanges } from './layer.js';

@@ -98,21 +98,9 @@ export class Layer {
   }
 
   /** Yields the rows of a range after these changes. @param earlier The same range before them. */
-  *overlay(earlier: Iterable<Row>, range: RowRange): Iterable<Row> {
+  overlay(earlier: Iterable<Row>, range: RowRange): Iterable<Row> {
     this.#sorted ??= createSortedMap([...this.#changes]);
-    const changes = scanMap(this.#sorted, range);
-    const isReached = (key: RowKey, [bound]: Row): boolean =>
-      range.isReversed ? key >= bound : key <= bound;
-    let change = changes.next().value;
-    for (const row of earlier) {
-      let isReplaced = false;
-      for (; change && isReached(change[0], row); change = changes.next().value) {
-        isReplaced = change[0] === row[0];
-        if (change[1]) yield change as Row;
-      }
-      if (!isReplaced) yield row;
-    }
-    for (; change; change = changes.next().value) if (change[1]) yield change as Row;
+    return overlayChanges(earlier, scanMap(this.#sorted, range), range);
   }
 
   /** Moves a batch of changes to the database. Returns false if that has refused them. */
@@ -138,4 +126,23 @@ export class Layer {
     }
     return true;
   }
+}
+
+/** Merges rows with their later changes. Both have the order of the range, and a deletion has no value. */
+export function* overlayChanges(
+  earlier: Iterable<Row>,
+  changes: Iterator<readonly [RowKey, Uint8Array | null | undefined], unknown>,
+  { isReversed }: RowRange,
+): Iterable<Row> {
+  const isReached = (key: RowKey, [bound]: Row): boolean => (isReversed ? key >= bound : key <= bound);
+  let change = changes.next();
+  for (const row of earlier) {
+    let isReplaced = false;
+    for (; !change.done && isReached(change.value[0], row); change = changes.next()) {
+      isReplaced = change.value[0] === row[0];
+      if (change.value[1]) yield change.value as Row;
+    }
+    if (!isReplaced) yield row;
+  }
+  for (; !change.done; change = changes.next()) if (change.value[1]) yield change.value as Row;
 }

@@ -1,16 +1,18 @@
 import type { RowDatabase } from '../base/index.js';
 import { FrameReader, readTotals } from './frames.js';
 import { RowStore } from './row-store.js';
-import type { RowTotals } from './totals.js';
+import { digestRow, type RowTotals } from './totals.js';
 
 /** The rows of a snapshot that is being read: the files of its checkpoint, or frames. */
 export class RowImport {
+  readonly #database: RowDatabase;
   readonly #store: RowStore;
   readonly #reader = new FrameReader();
   readonly #install: (store: RowStore) => void;
   #isInstalled = false;
 
   constructor(database: RowDatabase, install: (store: RowStore) => void) {
+    this.#database = database;
     this.#install = install;
     try {
       this.#store = new RowStore(database, readTotals(database));
@@ -21,7 +23,11 @@ export class RowImport {
   }
 
   addFrames(bytes: Uint8Array): void {
-    for (const [key, value] of this.#reader.push(bytes)) this.#store.replace(key, undefined, value);
+    const rows = this.#reader.push(bytes);
+    if (this.#database.append) {
+      this.#database.append(rows);
+      for (const row of rows) this.#store.top.recount(undefined, digestRow(...row));
+    } else for (const [key, value] of rows) this.#store.replace(key, undefined, value);
   }
 
   /** Waits while the write buffer is full. */
@@ -32,11 +38,17 @@ export class RowImport {
   /**
    * An engine opens an empty folder, or that of another snapshot, without an error.
    *
+   * @param mayBePartial Whether all rows of a machine may be missing.
+   * @returns The IDs of those machines.
    * @throws DecoraftError `Corrupted`
    */
-  verify(recorded: RowTotals): void {
+  verify(recorded: RowTotals, mayBePartial = false): readonly number[] {
+    const { totals } = this.#store.top;
+    const present = new Set(totals.machines);
+    const omitted = mayBePartial ? recorded.machines.filter((machine) => !present.has(machine)) : [];
     this.#reader.end();
-    this.#store.top.totals.assertRecorded(recorded);
+    totals.assertRecorded(recorded.without(omitted));
+    return omitted;
   }
 
   /** Replaces the rows of the group. */

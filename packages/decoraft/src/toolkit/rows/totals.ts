@@ -71,6 +71,17 @@ export class RowTotals {
     return total;
   }
 
+  /** The IDs of the machines that have rows, in the order of their keys. */
+  get machines(): readonly number[] {
+    return [...this.#sums.keys()].toSorted((one, other) => one - other);
+  }
+
+  without(machines: readonly number[]): RowTotals {
+    const totals = this.copy();
+    for (const machine of machines) totals.#sums.delete(machine);
+    return totals;
+  }
+
   add({ bytes, machine, words }: RowDigest, sign: 1 | -1): void {
     let sum = this.#sums.get(machine);
     if (!sum) this.#sums.set(machine, (sum = { bytes: 0, words: [0, 0, 0, 0] }));
@@ -81,8 +92,7 @@ export class RowTotals {
 
   encode(): Uint8Array {
     const writer = new ByteWriter();
-    for (const machine of [...this.#sums.keys()].toSorted((one, other) => one - other))
-      writer.raw(this.encodeMachine(machine));
+    for (const machine of this.machines) writer.raw(this.encodeMachine(machine));
     return writer.finish();
   }
 

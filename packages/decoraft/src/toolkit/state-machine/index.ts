@@ -188,6 +188,7 @@ export { assertHasRollback, getOriginal } from './replica/machines/released-inst
 export type { InspectedTable, StateInspector } from './replica/registry/inspector.js';
 export { describeUpgrade } from './replica/machines/table-changes.js';
 export {
+  areEqualValues,
   checkImportedData,
   decodeImportedData,
   encodeImportedData,

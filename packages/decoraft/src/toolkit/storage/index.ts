@@ -85,3 +85,4 @@ export {
 export type { LogHistory } from './log-history.js';
 export { beginWithSnapshot } from './snapshots/first-snapshot.js';
 export { isRepairable } from './errors.js';
+export { SortedRowFile } from './sorted-row-file.js';

@@ -20,6 +20,14 @@ export class PauseServiceClient extends ServiceClient {
   }
 
   /**
+   * Whether a machine has an entity, a row, a timer or a changed field in this part. An import pauses no such machine.
+   * @see {@link PauseService.hasData}
+   */
+  hasData(machine: string): Promise<boolean> {
+    return this.unary('hasData', [machine]);
+  }
+
+  /**
    * Stops the timers, the incoming messages and the runs of a machine, until `resume`. They wait, and none is lost. The
    * calls of clients and `sessionEnded()` continue, but queues and cron jobs hand out no work.
    * The parts of a split group follow a moment later.

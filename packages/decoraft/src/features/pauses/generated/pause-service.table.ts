@@ -5,6 +5,7 @@
 export const TABLE = `
 service PauseService
 rpc list(): PauseState[]
+rpc hasData(machine: string): boolean
 rpc pause(machine?: string): string[]
 rpc resume(machine?: string): string[]
 type PauseState = { name: string; isPaused: boolean }

@@ -532,12 +532,13 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
 
   #finishRestore(snapshot: ReplicaSnapshot, { chunksBySection, rows }: SnapshotReading): void {
     const { index, isHeld, limits, sessions, subscriptions, time, timers } = snapshot;
-    rows.verify(snapshot.rows);
+    const omitted = rows.verify(snapshot.rows, this.rows.omitted !== undefined);
     const machines = decodeMachines(this.machines, snapshot);
     const installSections = decodeSections(this.sections, snapshot, chunksBySection);
     this.live.invalidateAll();
     this.proxies.clear();
     rows.install();
+    this.rows.omitted &&= omitted;
     machines.install();
     for (const install of installSections) install();
     this.limits.restore(limits);

@@ -14,16 +14,18 @@ export interface ExportedSnapshot extends SnapshotMetadata {
  * Returns a snapshot for a backup. Valid while `stored` is open.
  *
  * @param soon Lets the event loop handle other events between two chunks of rows.
+ * @param omitted The IDs of machines whose rows it leaves out. Its totals still have them, so no restore accepts it.
  */
 export async function exportSnapshot(
   stored: Pick<StoredSnapshot, keyof ExportedSnapshot | 'openRows'>,
   soon: (task: () => void) => void = afterEventLoopTurn,
-): Promise<ExportedSnapshot> {
+  omitted: readonly number[] = [],
+): Promise<ExportedSnapshot & { readonly isPartial: boolean }> {
   async function* chunks(): AsyncGenerator<Uint8Array> {
     yield* stored.chunks();
     const rows = await stored.openRows('read');
     try {
-      for (const chunk of writeFrames(rows ? readVerified(rows) : [])) {
+      for (const chunk of writeFrames(rows ? readVerified(rows, omitted) : [])) {
         yield chunk;
         await new Promise<void>((resolve) => soon(resolve));
       }
@@ -35,7 +37,8 @@ export async function exportSnapshot(
   try {
     return {
       ...withoutSnapshotData(stored),
-      dataBytes: stored.dataBytes + (rows ? readTotals(rows).bytes : 0),
+      dataBytes: stored.dataBytes + (rows ? readTotals(rows).without(omitted).bytes : 0),
+      isPartial: rows !== undefined && readTotals(rows).machines.some((machine) => omitted.includes(machine)),
       chunks,
     };
   } finally {

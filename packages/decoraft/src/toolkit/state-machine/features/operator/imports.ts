@@ -177,6 +177,7 @@ export class Imports implements ReplicaFeature {
     const { codec, effects } = this.#core;
     const name = this.#readArguments(call)[0] as string;
     const target = this.#describeTarget(name);
+    this.#core.entities.stores.get(target.definition.machine)?.indexer.expectWrites();
     const action = `begun an import into ${name}`;
     effects.addEffects([{ kind: 'operator-acted', index, action, key: undefined, operator: principal?.id }]);
     return codec.encode(target);

@@ -13,9 +13,9 @@ import {
 } from '../../../protocol/index.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import type { ReplicaContext } from '../../replica/registry/replica-context.js';
-import { encodeText } from '../../../rows/index.js';
+import { encodeText, toPrefixRange } from '../../../rows/index.js';
 import type { Entries } from '../../replica/common/stored-entries.js';
-import { COVERAGE } from '../keys.js';
+import { COVERAGE, DUPLICATE, ENTRY } from '../keys.js';
 import type { MachineStore } from '../machine-store.js';
 import { Draft, RowChanges } from '../row-changes.js';
 import { createIndexId, selectEntries, FAILED, IndexRows, type IndexSet, toIndexSet } from './index-rows.js';
@@ -64,6 +64,13 @@ export class MachineIndexes {
   /** Whether any entity has entries of an index that is not active. */
   get needsSweep(): boolean {
     return !this.#rows.listSuffixes(COVERAGE, Infinity).every((id) => this.#isActive(id));
+  }
+
+  /** Caches the unique indexes while they are small. Otherwise the check of each new key opens an iterator of the engine. */
+  expectWrites(): void {
+    const rows = this.#core.rows.forMachine(this.#store.id);
+    for (const { id } of this.#active.unique)
+      for (const kind of [ENTRY, DUPLICATE]) rows.expectWrites(toPrefixRange(kind + id));
   }
 
   get #table(): Pick<OperationTable, 'code'> {
