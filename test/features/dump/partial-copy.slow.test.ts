@@ -85,9 +85,9 @@ it('is refused by a restore, and by a dump that needs more', async () => {
 it('reads one moment of parts that send each other messages', async () => {
   const { client, node } = await start();
   await node.splitGroup('jugs');
-  let isPouring = true as boolean;
+  const stop = new AbortController();
   async function pour(cluster: Cluster): Promise<void> {
-    for (let turn = 0; isPouring; turn++)
+    for (let turn = 0; !stop.signal.aborted; turn++)
       await call(cluster, 'jugs', String(turn % 7)).run('pour', String(turn % 5), 1);
   }
   const pouring = pour(client);
@@ -95,7 +95,7 @@ it('reads one moment of parts that send each other messages', async () => {
   try {
     for (let round = 0; round < 3; round++) expect(await decoraft('sql --csv', query)).toBe('cents\n0\n');
   } finally {
-    isPouring = false;
+    stop.abort();
     await pouring;
   }
 });

@@ -15,7 +15,7 @@ const VALUE = fc
 const toText = (value: Uint8Array | undefined) => value && `${value.length} of ${value[0]}`;
 const toTexts = (rows: Iterable<Row>) => Array.from(rows, ([key, value]) => [key, toText(value)]);
 
-it('reads like an engine with the same rows and changes', () => {
+it('reads like an engine with the same rows and changes', async () => {
   using folder = mkdtempDisposableSync(join(tmpdir(), 'sorted-'));
   const changeLists = fc.array(fc.tuple(KEY, fc.option(VALUE, { nil: undefined })));
   const ranges = fc.record({ from: KEY, to: KEY, isReversed: fc.boolean() });
@@ -40,7 +40,7 @@ it('reads like an engine with the same rows and changes', () => {
       }
     },
   );
-  fc.assert(property, { seed: 137 });
+  await fc.assert(property, { seed: 137 });
 });
 
 it('refuses rows that are not sorted', () => {
