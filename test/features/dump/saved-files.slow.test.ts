@@ -92,6 +92,7 @@ it('stores nothing of a file whose meaning is in doubt, and names the line, the 
     ['id,price\n1,"1,25"\n', /a.csv:2: price: "1,25" must be a number.*decimal point/],
     ['id;price\n1;7\n2;1.234\n', /a.csv:3: price: the point in "1.234" may separate thousands.*1.2340/],
     ['id\ttitle\n1\ta\n2\t\\N\n', /a.csv:3: title: \\N may stand for NULL.*format csv.*csv_texts/],
+    ['id\ttitle\n1\t"hush\n2\tb"\n', /a.csv:2: title: the quotes may be text in two rows/],
     ['id,title\n1,\\N\n', /a.csv:2: title: \\N may stand for NULL/],
     ['id\ttitle\n1\thush\\nb\\\\c\n', /a.csv:2: title: a backslash may begin an escape.*format csv/],
     ["id,title\n1,a\n2,'=hush\n", /a.csv:3: title: the first apostrophe.*csv_unescaped.*csv_texts/],
@@ -163,10 +164,6 @@ it('keeps or removes an escape as the query says, and keeps backslashes that are
   workspace.write('a.tsv', 'id\ttitle\n1\tC:\\new\\Songs\n2\t"\\N"\n');
   await load('a.tsv');
   expect(readTitles()).toEqual(['C:\\new\\Songs', '\\N']);
-
-  workspace.write('a.jsonl', '{"id":{"$oid":"1"},"title":"Dawn"}');
-  expect(await load(`--sql=select id->>'/$oid' as id, title from 'a.jsonl'`)).toBe('songs: 1 replaced\n');
-  expect(read('1')).toMatchObject({ title: 'Dawn' });
 });
 
 it('reads all files of a pattern, if they have the same columns', async () => {

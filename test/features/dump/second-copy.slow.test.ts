@@ -1,4 +1,4 @@
-/** A dump that is imported beside its running original repeats none of its work, and loses no sharing in silence. */
+/** A dump that is imported while its original runs repeats none of that one's work, and loses no sharing in silence. */
 import { Queues } from '@decoraft/collections';
 import { Queue } from '@decoraft/collections/client';
 import { cmd, StateMachine } from 'decoraft';

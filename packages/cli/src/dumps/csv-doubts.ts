@@ -46,6 +46,9 @@ export class DoubtFinder {
   /** The first cell with a backslash, until one shows that backslashes are ordinary characters. */
   #escape: Place | 'literal' | undefined;
   #null: Place | undefined;
+  /** The first cell of TSV whose quotes enclose what looks like a further row. */
+  #joined: Place | undefined;
+  readonly #isTsv: boolean;
   #apostrophe: Place | undefined;
   #repeatedHeader: CsvRow | undefined;
   #last: CsvRow | undefined;
@@ -56,7 +59,8 @@ export class DoubtFinder {
     this.#names = names;
     // A spreadsheet that writes decimal commas chooses another delimiter.
     this.#points = names.map(() => (delimiter === ',' ? 'decimal' : undefined));
-    this.#escape = delimiter === '\t' ? undefined : 'literal';
+    this.#isTsv = delimiter === '\t';
+    this.#escape = this.#isTsv ? undefined : 'literal';
     this.#sums = names.map(() => 0);
     this.#areWhole = names.map(() => true);
   }
@@ -79,6 +83,7 @@ export class DoubtFinder {
   #noteEscapes(cell: string, line: number, at: number, source: string): void {
     const column = this.#names[at]!;
     if (unescapeFormula(cell) !== cell) this.#apostrophe ??= { line, column };
+    if (this.#isTsv && cell.includes('\n') && cell.includes('\t')) this.#joined ??= { line, column };
     if (!cell.includes('\\')) return;
     // Only CSV has quotes, and they make a cell literal.
     const isQuoted = source.includes(`"${cell.replaceAll('"', '""')}"`);
@@ -101,15 +106,16 @@ export class DoubtFinder {
   *#listEscapes(): Iterable<Doubt> {
     const file = quoteText(this.#label);
     const describe = ({ column, line }: Place, problem: string): Doubt => ({
-      message: `${this.#label}:${line}: ${column}: ${problem}. To keep such cells as they are, use --sql "from csv_texts(${file})"`,
+      message: `${this.#label}:${line}: ${column}: ${problem}. To keep such cells as they are, replace the path with --into TABLE --sql "from csv_texts(${file})"`,
     });
     const exportAgain = "as in the text format of PostgreSQL's COPY; export again with (format csv, header)";
     if (this.#null) yield describe(this.#null, `${COPY_NULL} may stand for NULL, ${exportAgain}`);
     else if (typeof this.#escape === 'object')
       yield describe(this.#escape, `a backslash may begin an escape such as \\n, ${exportAgain}`);
+    if (this.#joined) yield describe(this.#joined, `the quotes may be text in two rows, ${exportAgain}`);
     if (!this.#apostrophe) return;
     const problem = 'the first apostrophe may only keep a spreadsheet from running a formula';
-    yield describe(this.#apostrophe, `${problem}; to remove it, use --sql "from csv_unescaped(${file})"`);
+    yield describe(this.#apostrophe, `${problem}; to remove it, select from csv_unescaped(${file})`);
   }
 
   *#listHeader(): Iterable<Doubt> {

@@ -99,8 +99,10 @@ async function declareCsv(scratch: Scratch, file: string): Promise<AmbiguousFile
   await setVariable(scratch, `texts of ${file}`, texts);
   // A query may read any column as numbers. A key of 1.0 becomes a number there, which the import refuses.
   const doubt = doubts.find(({ use }) => use?.as !== 'keys');
-  if (doubt)
-    throw new Error(`${doubt.message}. To read the file as it is, select from csv_texts(${quoteText(file)})`);
+  if (doubt) {
+    const remedy = `. To read the file as it is, select from csv_texts(${quoteText(file)})`;
+    throw new Error(doubt.message + (doubt.message.includes('csv_texts(') ? '' : remedy));
+  }
   const found = await findCsvTypes(scratch.connection, texts);
   function declare(kind: 'exact' | 'numeric'): Promise<void> {
     const casts = found.map((column) => `${quote(column.name)}::${column[kind]} AS ${quote(column.name)}`);

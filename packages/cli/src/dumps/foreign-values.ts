@@ -108,10 +108,9 @@ export function adaptValue(value: unknown, type: DeclaredType): unknown {
 export function assertNoMongoTag(value: unknown, place = ''): void {
   const [name = ''] = isPlainObject(value) ? Object.keys(value) : [];
   if (!MONGO_TAG.test(name)) return;
-  throw new Error(
-    `${place}has a value in the Extended JSON of MongoDB, with ${name}; export with mongoexport --type=csv --fields=…, ` +
-      `or take the inner value in --sql, as in: column->>'/${name}'`,
-  );
+  // A column of numbers or dates mixes several forms, so a path in a query would turn some of its values into NULL.
+  const remedy = 'export with mongoexport --type=csv --fields=…, and import that file';
+  throw new Error(`${place}has a value in the Extended JSON of MongoDB, with ${name}; ${remedy}`);
 }
 
 const takesText = ({ kinds }: DeclaredType): boolean =>
