@@ -59,6 +59,7 @@ const CALLERS = [
   'web/login.md: const handbooks = testMachine(machines.handbooks(), { receivers: { ...machines, ...authMachines } });',
   'machines/testing.md: wallet.test.ts',
   'calls/servers.md: presence-test.ts',
+  'calls/servers.md: viewer.ts',
   'examples/shop/README.md: vite.config.ts',
   'workflows/write.md: expenses.ts',
   'workflows/write.md: expense-test.ts',

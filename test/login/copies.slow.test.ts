@@ -187,7 +187,7 @@ it('an import creates the copies from the records, whatever copies the dump has'
   await decoraft('dump authRecords --to records --reveal-secrets');
 
   const { listMembers } = await start();
-  expect(await decoraft('import records')).not.toMatch(/^\d+:/);
+  expect(await decoraft('import records --run-pending')).not.toMatch(/^\d+:/);
   expect(await decoraft('import before/authMembers.jsonl')).not.toMatch(/^\d+:/);
   await expect.poll(() => listMembers(kept.id), POLL).toEqual([ADA, BOB]);
   await expect.poll(() => listMembers(left.id), POLL).toEqual([ADA]);

@@ -95,11 +95,11 @@ describe('decoraft history replay', () => {
 
   it('names the first command whose result differs in another build', async () => {
     // No comparison of states is in flight during this call, so its digest covers only its own entry.
-    const node = () => createMachines(createCounter((amount, value) => (value === 33 ? 2 : amount)));
+    const node = () => createMachines(createCounter((amount, value) => (value === 35 ? 2 : amount)));
     const { run } = createWorkspace({ node });
     const { code, output } = await run('history', 'replay', 'backup', '--against', 'other.mjs');
     expect(output).toMatch(
-      /entry (\d+), in a result.\nThis build:\n {2}\1 .*add\(1\) → 35\nother.mjs:\n {2}\1 .*add\(1\) → 34\n/,
+      /entry (\d+), in a result.\nThis build:\n {2}\1 .*add\(1\) → 37\nother.mjs:\n {2}\1 .*add\(1\) → 36\n/,
     );
     expect(code).toBe(1);
     const checked = await run('history', 'replay', 'backup', '--check');
@@ -110,7 +110,7 @@ describe('decoraft history replay', () => {
       ),
     );
     const unchecked = await run('history', 'replay', 'backup', '--ignore-hashes');
-    expect(unchecked.output).toContain('add(1) → 36');
+    expect(unchecked.output).toContain('add(1) → 38');
     expect(unchecked.errors).toContain('Nothing is compared');
     expect(checked.code).toBe(1);
   });
