@@ -215,6 +215,22 @@ it('a command with an idempotency key goes straight to its part, and the key kee
   expect(countSessions()).toEqual({ brief: 0, leases: 1 });
 });
 
+it('a command with an idempotency key outlasts the session of its caller', async () => {
+  const { cluster } = await startSite({ http: true });
+  const post = (key: string) =>
+    cluster.assembled('a').http.fetch(
+      new Request('http://localhost/api/desks/team%2Fdesk/holdInSecret', {
+        method: 'POST',
+        headers: { authorization: 'Bearer ada', 'content-type': 'application/json', 'idempotency-key': key },
+        body: JSON.stringify({ text: 'keyed', name: 'session' }),
+      }),
+    );
+  await cluster.during(post('first'));
+  const ending = cluster.node('a').groupStatus.service.sessions.endSessions('ada');
+  const [response] = await cluster.during(Promise.all([post('second'), ending]));
+  expect(response.status).toBe(200);
+});
+
 it('a group without brief sessions serves pages with leases, until it has switched', async () => {
   const old = withoutNewestVersion();
   onTestFinished(() => old[Symbol.dispose]());

@@ -7,6 +7,7 @@ import {
   hash128,
   type Logger,
   onAbort,
+  hasCode,
   ThrottledLogger,
   withoutRetryAdvice,
 } from '../../toolkit/base/index.js';
@@ -531,13 +532,18 @@ async function runKeyed(call: ApiCall, key: string): Promise<unknown> {
     call: encodeCall(call),
     fingerprint: hash128(canonicalEncode(call.args)),
   });
-  return call.cluster.command({
+  const once = {
     machine: KEYS_NAME,
     operation: ONCE.id,
     name: ONCE.name,
     args,
     key: call.entity,
     keyMachine: getFirstName(call.target),
+  };
+  return call.cluster.command(once).catch((thrown: unknown) => {
+    // The session belongs to this node, not to the caller, and the key makes a repetition safe.
+    if (!hasCode(thrown, 'SessionExpired')) throw thrown;
+    return call.cluster.command(once);
   });
 }
 
