@@ -14,7 +14,7 @@ export function escapeFormula(text: string): string {
   return FORMULA.test(text) ? `'${text}` : text;
 }
 
-/** The same for a regular expression of DuckDB, whose first group is the text after the added apostrophe. */
+/** Matches an escaped formula, in the syntax of DuckDB. The first group is the text after the added apostrophe. */
 export const ESCAPED_FORMULA = String.raw`^'('*(?:[\t\r\n\x00]|[\s\v\p{Z}\x{FEFF}]*[=+\-@＝＋－＠]))`;
 
 export function unescapeFormula(cell: string): string {

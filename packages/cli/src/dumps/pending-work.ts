@@ -4,11 +4,10 @@
  */
 import { getErrorMessageWithoutCode } from 'decoraft/internal/base';
 import type { ImportDestination } from 'decoraft/internal/features/dump';
-import { DEFAULT_GROUP, type DumpedMessage, MESSAGES_TABLE } from 'decoraft/internal/protocol';
+import { DEFAULT_GROUP, type DumpedMessage, MESSAGES_TABLE, PAUSES_TABLE } from 'decoraft/internal/protocol';
 import type { DumpedTable, Whole } from './import-file.js';
 import { sendWhole } from './send-whole.js';
 
-const PAUSES_TABLE = '_pauses';
 /** The collections that hand out work. The timers of the others only remove their own expired data. */
 const WORK_CLASSES: readonly unknown[] = ['CronJobs', 'Queues'];
 const WAYS_OUT =

@@ -5,6 +5,7 @@ import {
   type MachineDefinition,
   type MachineId,
   machineId,
+  PAUSES_TABLE,
 } from '../../toolkit/protocol/index.js';
 import { findActivated } from '../../toolkit/state-machine/features/operator/intervention.js';
 import { createSection } from '../../toolkit/state-machine/replica/common/sections.js';
@@ -69,7 +70,7 @@ export class Pauses implements ReplicaFeature {
   });
   readonly groupTables: readonly GroupTable<PausedMachine>[] = [
     {
-      name: '_pauses',
+      name: PAUSES_TABLE,
       rowType: '{ machine: string }',
       list: () => (this.#core.features.ownership.isChild ? [] : this.names.map((machine) => ({ machine }))),
       adopt: (rows) => this.#import(rows),

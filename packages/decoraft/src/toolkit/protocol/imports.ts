@@ -61,6 +61,8 @@ export const POSITIONS_TABLE = '_positions';
 
 /** The table of a dump that lists the timers of all machines. */
 export const TIMERS_TABLE = '_timers';
+/** The table of a dump that lists the paused machines. An import adds its own pauses to it. */
+export const PAUSES_TABLE = '_pauses';
 /** No dump has this table. An import stores a row for its receipt, which marks a step as done. */
 export const STEPS_TABLE = '_steps';
 
