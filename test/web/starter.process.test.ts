@@ -40,6 +40,10 @@ function defineTests({ hasProxy }: { hasProxy: boolean }): void {
     user.agrees = true;
     await user.visit('about:blank');
     await user.page.send('Network.clearBrowserCookies');
+    await user.page.send('Storage.clearDataForOrigin', {
+      origin: site.origin,
+      storageTypes: 'local_storage',
+    });
     user.dialogs.length = 0;
     site.mail.mode = 'up';
   });
@@ -194,16 +198,194 @@ function defineTests({ hasProxy }: { hasProxy: boolean }): void {
     expect([await listSaved(), await user.readAlerts()]).toEqual([['Eggs', 'Milk'], []]);
   });
 
-  it('a second attempt to create a team, after a lost reply, creates no second one', async () => {
+  it("an editor overwrites a teammate's title only after it has shown the conflict", async () => {
+    const { callTask, listSaved } = await openTeam('Milk');
+    await user.click('Edit Milk');
+    await callTask('Milk', 'rename', 'Oat milk', 'Milk');
+    await user.press('Enter');
+    await user.seeTasks('Oat milk');
+    expect([await listSaved(), await user.readAlerts()]).toEqual([['Oat milk'], []]);
+
+    await user.click('Edit Oat milk');
+    await user.type({ newTitle: 'Soy milk' });
+    await callTask('Oat milk', 'rename', 'Rice milk', 'Oat milk');
+    await user.press('Enter');
+    await user.see('The task is now called “Rice milk”.');
+    await user.seeValue('newTitle', 'Soy milk');
+    await user.saveScreenshot('conflict');
+    expect(await listSaved()).toEqual(['Rice milk']);
+    await user.click('Save');
+    await user.seeTasks('Soy milk');
+    expect(await listSaved()).toEqual(['Soy milk']);
+  });
+
+  it('a draft stays when its task leaves the list, and leaving the page warns', async () => {
+    const { callTask, listSaved } = await openTeam('Milk', 'Eggs');
+    await user.click('Edit Milk');
+    await user.type({ newTitle: 'Oat' });
+    await user.click('done');
+    await user.seeRows('Save Cancel');
+    await user.click('open');
+    await user.seeRows('Eggs ✎ ×', 'Save Cancel');
+    await user.type({ newTitle: 'Oat milk' });
+    await callTask('Milk', 'setDone', true);
+    await callTask('Eggs', 'remove');
+    await user.seeRows('Save Cancel');
+    await user.typeOn('!');
+    await user.press('Enter');
+    await expect.poll(listSaved).toEqual(['Oat milk! done']);
+
+    await user.click('all');
+    await user.click('Edit Oat milk!');
+    await user.type({ newTitle: 'Tea' });
+    await callTask('Oat milk!', 'remove');
+    await user.press('Enter');
+    await expect.poll(() => user.readAlerts()).toHaveLength(1);
+    await user.seeValue('newTitle', 'Tea');
+    await user.saveScreenshot('draft-of-removed-task');
+    user.agrees = false;
+    await user.click('+ New team');
+    await expect.poll(() => user.dialogs).toEqual(['beforeunload']);
+    await user.click('Cancel');
+    await user.see('No tasks here.');
+  });
+
+  it('an error ends with its form or its editor', async () => {
+    await user.visit(site.origin);
+    await user.submit({ name: 'Ada', email: (await signUp('Ada')).email, password: PASSWORD });
+    await user.see('User already exists');
+    await user.click('I have an account');
+    expect(await user.readAlerts()).toEqual([]);
+    await user.seeValue('password', PASSWORD);
+
+    await openTeam('Milk');
+    await user.click('Edit Milk');
+    await user.submit({ newTitle: ' ' });
+    await user.see('Enter a title first.');
+    await user.seeFocus('newTitle');
+    await user.press('Escape');
+    await user.seeTasks('Milk');
+    expect(await user.readAlerts()).toEqual([]);
+  });
+
+  it('after a double-click on the button of a row, text goes into the editor', async () => {
+    await openTeam('A', 'B', 'C');
+    await user.clickAt(await user.click('Edit A'), 2);
+    await user.typeOn('1');
+    await user.seeValue('newTitle', 'A1');
+    const cross = await user.click('Remove C');
+    await user.seeRows('B ✎ ×', 'Save Cancel');
+    await user.clickAt(cross, 2);
+    // This second click meets the row while it is still being removed.
+    await user.clickAt(await user.click('Remove B'), 2);
+    await user.typeOn('2');
+    await user.press('Enter');
+    await user.seeTasks('A12');
+  });
+
+  it('the focus stays after a wrong password, an invitation and an edit', async () => {
+    await user.visit(site.origin);
+    await user.click('I have an account');
+    await user.submit({ email: (await signUp('Ada')).email, password: 'a wrong password' });
+    await user.see('Invalid email or password');
+    await user.seeFocus('password');
+
+    await openTeam('Milk');
+    await user.submit({ email: 'grace@example.org' });
+    await user.see('Send this link only to grace@example.org');
+    await user.seeValue('email', '');
+    await user.seeFocus('email');
+    await user.click('Edit Milk');
+    await user.submit({ newTitle: 'Tea' });
+    await user.seeTasks('Tea');
+    await user.seeFocus('Edit Tea');
+  });
+
+  it('a pending form is not sent again, and keeps what the user types meanwhile', async () => {
+    await openTeam();
+    const requests: { requestId: string }[] = [];
+    user.page.events.on('Fetch.requestPaused', (request) => requests.push(request));
+    await user.page.send('Fetch.enable', { patterns: [{ urlPattern: '*invite-member' }] });
+    await user.submit({ email: 'grace@example.org' });
+    await expect.poll(() => requests).toHaveLength(1);
+    await user.submit({ email: 'linus@example.org' });
+    await user.page.send('Fetch.continueRequest', { requestId: requests[0]!.requestId });
+    await user.see('Send this link only to grace@example.org');
+    await user.page.send('Fetch.disable');
+    await user.seeValue('email', 'linus@example.org');
+    expect(requests).toHaveLength(1);
+  });
+
+  it('a task that is added under "Done" is visible', async () => {
+    await openTeam('Milk');
+    await user.click('done');
+    await user.submit({ title: 'Tea' });
+    await user.seeTasks('Tea', 'Milk');
+  });
+
+  it('a logout leads to the login form', async () => {
+    await openTeam();
+    await user.click('Log out');
+    await user.see('Welcome back');
+  });
+
+  it('an invitation survives the reset of a password, also in another browser', async () => {
+    const [ada, grace] = [await signUp('Ada'), await signUp('Grace')];
+    await user.visit(`${site.origin}/?invitation=${await invite(ada, await createTeam(ada), grace)}`);
+    await user.click('I have an account');
+    await user.click('I forgot my password');
+    await user.see('Reset your password');
+    await user.submit({ email: grace.email });
+    await expect.poll(() => site.mail.listLinks(grace.email)).toHaveLength(1);
+    await user.page.evaluate('localStorage.clear()');
+    await user.visit(site.mail.listLinks(grace.email)[0]!);
+    await user.submit({ password: 'another password' });
+    await user.click('Log in');
+    await user.see('Welcome back');
+    await user.submit({ password: 'another password' });
+    await user.see('Join the team');
+
+    await post('request-password-reset', { email: ada.email, redirectTo: '/?call=555-0100' });
+    await expect.poll(() => site.mail.listLinks(ada.email)).toEqual([expect.stringContaining('/reset#')]);
+  });
+
+  it('refuses an invisible name for a user and for a team', async () => {
+    await user.visit(site.origin);
+    await user.submit({ name: '\u200b ', email: 'blank@example.org', password: PASSWORD });
+    await user.see('Enter a name first.');
+    await user.signUp('Ada', 'blank@example.org', PASSWORD);
+    await user.submit({ name: '   ' });
+    await user.see('Enter a name first.');
+  });
+
+  it('the editor fills its row on a screen of 320 px', async () => {
+    await openTeam('Milk');
+    await user.click('Edit Milk');
+    await user.saveScreenshot('edit-phone', { width: 320, height: 640 });
+    const metrics = { width: 320, height: 640, deviceScaleFactor: 1, mobile: true };
+    await user.page.send('Emulation.setDeviceMetricsOverride', metrics);
+    const readWidth = (selector: string) =>
+      user.page.evaluate(`document.querySelector('${selector}').scrollWidth`);
+    const [editorWidth, pageWidth] = [await readWidth('[name=newTitle]'), await readWidth('html')];
+    await user.page.send('Emulation.clearDeviceMetricsOverride');
+    expect(editorWidth).toBeGreaterThan(200);
+    expect(pageWidth).toBe(320);
+  });
+
+  it.each([
+    { second: 'Launch', expected: ['Launch'] },
+    { second: 'Landing', expected: ['Launch', 'Landing'] },
+  ])('after a lost reply for the team Launch, "Create" opens $second', async ({ expected, second }) => {
     await logIn(await signUp('Ada'));
     await user.visit(`${site.origin}/?new`);
     await user.type({ name: 'Launch' });
     await user.replaceNextResponse('organization/create', 502, 'Bad Gateway');
     await user.press('Enter');
     await user.see('The server has not confirmed the request.');
-    await user.click('Create');
-    await user.see('Organization already exists');
-    await user.waitFor(`document.querySelectorAll('nav a[href*=team]').length === 1`);
+    await user.createTeam(second);
+    await user.waitFor(`document.querySelector('section h1').innerText === '${second}'`);
+    const names = `[...document.querySelectorAll('nav a[href*=team]')].map((link) => link.innerText)`;
+    expect(await user.page.evaluate(names)).toEqual(expected);
   });
 
   it('the removal and the promotion of a member need a confirmation with her address', async () => {
@@ -253,6 +435,7 @@ function defineTests({ hasProxy }: { hasProxy: boolean }): void {
     await user.click('Log out');
     await user.see(`You are invited to the team Launch, as ${grace.email}.`);
     await user.saveScreenshot('invitation-logged-out', { height: 720 });
+    await user.click('I need an account');
     await user.submit({ name: 'Grace', password: PASSWORD });
     await user.see('Join the team');
     await user.saveScreenshot('invitation');
@@ -336,7 +519,7 @@ function defineTests({ hasProxy }: { hasProxy: boolean }): void {
     await user.press('Enter');
     await user.see('This link was used or has expired.');
     await user.click('Back');
-    await user.click('I have an account');
+    await user.see('Welcome back');
     await user.submit({ email, password: 'a third password' });
     await user.see('Create a team');
   });
@@ -416,23 +599,29 @@ async function openTeam(...titles: string[]) {
     await user.submit({ title });
     await user.seeTasks(...titles.slice(0, at + 1).toReversed());
   }
-  async function listSaved(): Promise<string[]> {
+  async function listTasks() {
     const page = await queryAs(owner, 'tasks', teamId, 'all', { limit: 50 });
-    const { items } = page as { items: { title: string; isDone: boolean }[] };
-    return items.map(({ isDone, title }) => (isDone ? `${title} done` : title));
+    return (page as { items: { key: string; title: string; isDone: boolean }[] }).items;
   }
-  return { owner, teamId, listSaved };
+  async function listSaved(): Promise<string[]> {
+    return (await listTasks()).map(({ isDone, title }) => (isDone ? `${title} done` : title));
+  }
+  /** Calls a command of the task with that title, as a teammate would. */
+  async function callTask(title: string, name: string, ...args: unknown[]): Promise<void> {
+    const { key } = (await listTasks()).find((task) => task.title === title)!;
+    await using cluster = await connectAs(owner);
+    await cluster.command({ machine: 'tasks', name, operation: stableHash(name), args: [key, ...args] });
+  }
+  return { owner, teamId, listSaved, callTask };
+}
+
+async function connectAs({ cookie }: Account) {
+  const response = await fetch(`${site.directUrl}/api/token`, { method: 'POST', headers: { cookie } });
+  return connect([`${site.directUrl.replace('http', 'ws')}/db`], { token: await response.text() });
 }
 
 /** Calls a query of `Team`. */
-async function queryAs({ cookie }: Account, name: string, ...args: unknown[]): Promise<unknown> {
-  const response = await fetch(`${site.directUrl}/api/token`, { method: 'POST', headers: { cookie } });
-  const cluster = await connect([`${site.directUrl.replace('http', 'ws')}/db`], {
-    token: await response.text(),
-  });
-  try {
-    return await cluster.query({ machine: 'teams', name, operation: stableHash(name), args });
-  } finally {
-    await cluster.close();
-  }
+async function queryAs(account: Account, name: string, ...args: unknown[]): Promise<unknown> {
+  await using cluster = await connectAs(account);
+  return await cluster.query({ machine: 'teams', name, operation: stableHash(name), args });
 }

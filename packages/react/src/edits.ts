@@ -6,7 +6,8 @@
  */
 import { DecoraftError, type ErrorCode } from 'decoraft/client';
 import type { Reset } from './cluster-events.js';
-import { noteAction } from './last-action.js';
+import type { Draft } from './drafts.js';
+import { clearErrors } from './last-action.js';
 
 /** After these errors, a retry would fail in the same way. */
 const REFUSALS: ReadonlySet<ErrorCode> = new Set([
@@ -17,7 +18,7 @@ const REFUSALS: ReadonlySet<ErrorCode> = new Set([
   'PermissionDenied',
 ]);
 
-type Key = string | number;
+export type Key = string | number;
 
 /** Options of `useEditableList`. */
 export interface EditOptions<Item> {
@@ -43,6 +44,8 @@ export interface EditableRow<Item> {
   readonly retry?: () => void;
   /** Forgets the unsaved edits of the row. Set while `failed`. It does not undo a command that has run. */
   readonly discard?: () => void;
+  /** Set while the editor of the row is open: see `EditableList.edit`. */
+  readonly draft?: Draft<Item>;
 }
 
 export interface Edit<Item> {
@@ -92,9 +95,12 @@ export class Edits<Item> {
     return this.#queues.size > 0;
   }
 
+  get isLoggedOut(): boolean {
+    return this.#isLoggedOut;
+  }
+
   /** Returns the items of the list with all unsaved edits. */
   getRows(items: readonly Item[]): EditableRow<Item>[] {
-    if (this.#isLoggedOut) return [];
     const missing = new Set(this.#queues.values());
     const rows = items.map((item): EditableRow<Item> => {
       const queue = this.#queues.get(this.#getKey(item));
@@ -119,7 +125,7 @@ export class Edits<Item> {
     const result = new Promise<boolean>((resolve, reject) => queue.edits.push({ ...edit, resolve, reject }));
     // The page also receives a refusal from `onRefused`, so it may ignore this promise.
     result.catch(() => undefined);
-    noteAction();
+    clearErrors();
     if (queue.edits.length === 1 || this.#mayRetry(queue)) void this.#send(queue);
     else this.#owner.onChanged();
     return result;
@@ -142,11 +148,11 @@ export class Edits<Item> {
     if (!hasFailed) return { item, status: 'pending', isRemoving };
     // A page may call these twice, or after the row has changed.
     const retry = (): void => {
-      noteAction();
+      clearErrors();
       if (this.#mayRetry(queue)) void this.#send(queue);
     };
     const discard = (): void => {
-      noteAction();
+      clearErrors();
       if (queue.hasFailed) this.#drop(queue);
     };
     return { item, status: 'failed', isRemoving, error, discard, ...(this.#mayRetry(queue) && { retry }) };

@@ -18,6 +18,7 @@ import {
 } from 'decoraft/client';
 import type { ListPage, LiveListState } from 'decoraft/generated/client';
 import {
+  type SyntheticEvent,
   useCallback,
   useEffect,
   useInsertionEffect,
@@ -28,15 +29,19 @@ import {
   useSyncExternalStore,
 } from 'react';
 import { onClusterEvent, onReset } from './cluster-events.js';
+import { Drafts } from './drafts.js';
 import { type Edit, type EditableRow, type EditOptions, Edits } from './edits.js';
 import { Hold, isServer } from './hold.js';
-import { noteAction, onAction } from './last-action.js';
+import { clearErrors, onAction } from './last-action.js';
 import { useLeaveWarning } from './page-guards.js';
 import { joinEvent } from './shared-event.js';
 
 export type { LiveListState } from 'decoraft/generated/client';
+export type { Draft } from './drafts.js';
 export type { EditableRow, EditOptions } from './edits.js';
-export { confirmLeaving, ignoreRepeats, useLeaveWarning } from './page-guards.js';
+export { clearErrors } from './last-action.js';
+export { confirmLeaving, useLeaveWarning } from './page-guards.js';
+export { ignoreRepeats } from './repeats.js';
 
 type Method<Args extends readonly unknown[], Result> = (...args: Args) => Promise<Result>;
 
@@ -118,7 +123,7 @@ export function useLiveList<Args extends readonly [...unknown[], PageRequest], I
  * discarded. It rejects if the cluster refuses the edit. Ignoring it causes no unhandled rejection.
  */
 export interface EditableList<Item> extends Omit<LiveListState<Item>, 'items' | 'error'> {
-  /** A row with unsaved edits stays, even if the query no longer returns its item. */
+  /** A row with unsaved edits or a draft stays, even if the query no longer returns its item. */
   readonly rows: readonly EditableRow<Item>[];
   /** The error of the query. Otherwise the last refusal of an edit, until the next action on the page. */
   readonly error: DecoraftError | undefined;
@@ -127,6 +132,8 @@ export interface EditableList<Item> extends Omit<LiveListState<Item>, 'items' | 
   readonly change: (item: Item, changes: Partial<Item>, command: () => Promise<unknown>) => Promise<boolean>;
   /** Also succeeds if the entity of the command no longer exists. */
   readonly remove: (item: Item, command: () => Promise<unknown>) => Promise<boolean>;
+  /** Opens an editor: the row has a `draft` until the user saves or cancels it. */
+  readonly edit: (item: Item) => void;
 }
 
 /**
@@ -134,7 +141,7 @@ export interface EditableList<Item> extends Omit<LiveListState<Item>, 'items' | 
  * cluster refuses the command, as when it throws, the edit is undone. After any other failure, such as a timeout, the
  * row stays as `failed`. The browser warns before it leaves a page with such rows.
  *
- * Unsaved edits outlast a change of `args`, and are hidden while their user is logged out. They end with the
+ * Unsaved edits and drafts outlast a change of `args`, and are hidden while their user is logged out. They end with the
  * component, and when another user logs in.
  *
  * @throws DecoraftError `InvalidArgument` unless `query` is a query of a generated client.
@@ -152,7 +159,7 @@ export function useEditableList<Args extends readonly [...unknown[], PageRequest
   const { error, items, ...list } = useLiveList(query, ...args);
   const [refusal, setRefusal] = useState<DecoraftError>();
   const [, renderAgain] = useReducer((count: number) => count + 1, 0);
-  const latest = useLatest({ query, args, options });
+  const latest = useLatest({ query, args, options, items });
   const [edits] = useState(() => {
     // The live query may lag after the reply. Without this, the row would briefly return to its old state.
     const onSaved = (update: (items: readonly Item[]) => readonly Item[]): void => {
@@ -162,26 +169,39 @@ export function useEditableList<Args extends readonly [...unknown[], PageRequest
     const getOptions = (): EditOptions<Item> => latest.current.options;
     return new Edits({ getOptions, onSaved, onRefused: setRefusal, onChanged: renderAgain });
   });
+  const [drafts] = useState(() => {
+    const getKey = (item: Item): string | number => latest.current.options.getKey(item);
+    return new Drafts<Item>({
+      getKey,
+      findSaved: (key) => latest.current.items.find((item) => getKey(item) === key),
+      change: (item, changes, command) => latestList.current.change(item, changes, command),
+      onChanged: renderAgain,
+    });
+  });
   useEffect(() => onAction(() => setRefusal(undefined)), []);
   useEffect(
     () =>
       onReset(query, (reset) => {
+        if (reset.reason === 'userChanged') drafts.clear();
         edits.handleReset(reset);
         setRefusal(undefined);
       }),
-    [query, edits],
+    [query, edits, drafts],
   );
-  useLeaveWarning(edits.hasUnsaved);
-  const rows = edits.getRows(items);
+  useLeaveWarning(edits.hasUnsaved || drafts.hasUnsaved);
+  const rows = edits.isLoggedOut ? [] : drafts.addTo(edits.getRows(items));
   const submit = (edit: Edit<Item>): Promise<boolean> => edits.submit(edit, rows);
-  return {
+  const editable: EditableList<Item> = {
     ...list,
     rows,
     error: error ?? refusal,
     add: (item, command) => submit({ kind: 'add', item, command }),
     change: (item, changes, command) => submit({ kind: 'change', item, changes, command }),
     remove: (item, command) => submit({ kind: 'remove', item, command }),
+    edit: (item) => drafts.open(item, rows),
   };
+  const latestList = useLatest(editable);
+  return editable;
 }
 
 /**
@@ -229,12 +249,45 @@ export function useAction<Args extends readonly unknown[], Result>(
   useEffect(() => onAction(clearError), [clearError]);
   const run = useCallback(
     (...args: Args) => {
-      noteAction();
+      clearErrors();
       return state.run(...args);
     },
     [state.run],
   );
   return { ...state, run };
+}
+
+/** The result of {@link useForm}. */
+export interface FormState extends Omit<CommandState<[], unknown>, 'run'> {
+  /** The `onSubmit` of the form. Does nothing while an earlier submission is pending. */
+  readonly submit: (event: SyntheticEvent<HTMLFormElement>) => void;
+}
+
+/**
+ * Like {@link useAction}, for a form with uncontrolled inputs. The form needs no `disabled`, which would take the focus
+ * from its inputs. A success resets the form, unless the user has typed on. A failure keeps the texts.
+ *
+ * @param action Receives the text of each input by its name.
+ */
+export function useForm(action: (fields: Record<string, string>) => Promise<unknown>): FormState {
+  const { run, ...state } = useAction(async (form: HTMLFormElement) => {
+    const fields = readFields(form);
+    await action(fields);
+    if (JSON.stringify(readFields(form)) === JSON.stringify(fields)) form.reset();
+  });
+  const submit: FormState['submit'] = (event) => {
+    event.preventDefault();
+    if (!state.isPending) void run(event.currentTarget);
+  };
+  return { ...state, submit };
+}
+
+function readFields(form: HTMLFormElement): Record<string, string> {
+  const fields: Record<string, string> = {};
+  new FormData(form).forEach((value, name) => {
+    if (typeof value === 'string') fields[name] = value;
+  });
+  return fields;
 }
 
 function useCalls<Args extends readonly unknown[], Result>(

@@ -7,6 +7,10 @@ export function onAction(listener: () => void): () => void {
   return () => void listeners.delete(listener);
 }
 
-export function noteAction(): void {
+/**
+ * Clears the errors of all `useAction` hooks, and the refusals of all editable lists. Actions and edits do that by
+ * themselves. Call it for a step that runs neither, such as a switch to another form.
+ */
+export function clearErrors(): void {
   for (const listener of listeners) listener();
 }

@@ -1,4 +1,4 @@
-/** Protects the user of a page from two accidents: leaving with unsaved changes, and acting twice. */
+/** Warns the user of a page before she leaves it with unsaved changes. */
 import { useEffect } from 'react';
 
 /** The listeners of `beforeunload`, one for each component with unsaved changes. */
@@ -35,31 +35,4 @@ export function confirmLeaving(question: string): boolean {
 function removeWarning(warn: (event: Event) => void): void {
   warnings.delete(warn);
   window.removeEventListener('beforeunload', warn);
-}
-
-/**
- * Makes a double-click count as one click, and a held Enter key as one press. Otherwise the second click on a row that
- * has just left its list would reach the next row. Selecting a word, `dblclick` and new lines in a text still work.
- *
- * @param area The whole page by default. Pass an element if other buttons must count fast clicks, such as "+1".
- * @returns A function that ends the effect.
- */
-export function ignoreRepeats(area: EventTarget = window): () => void {
-  const controller = new AbortController();
-  const options = { capture: true, signal: controller.signal };
-  for (const type of ['click', 'keydown']) area.addEventListener(type, cancelRepeat, options);
-  return () => controller.abort();
-}
-
-function cancelRepeat(event: Event): void {
-  if (!isRepeat(event)) return;
-  event.preventDefault();
-  event.stopPropagation();
-}
-
-function isRepeat(event: Event): boolean {
-  if (event instanceof MouseEvent) return event.detail > 1;
-  const { key, repeat, target } = event as KeyboardEvent;
-  const isInText = target instanceof HTMLTextAreaElement || (target as HTMLElement).isContentEditable;
-  return repeat && key === 'Enter' && !isInText;
 }

@@ -175,3 +175,31 @@ it('an action shows a failure that arrives after a later action, and the same er
     await cluster.until('the error has ended', () => !hook.current.bad.error);
   }
 });
+
+it('a draft is sent once, warns only if it has changed, and ends when another user logs in', async () => {
+  const { cluster, hook, link, setUser } = await setUp();
+  const openDraft = () => {
+    hook.current.edit(hook.current.rows[0]!.item);
+    hook.render(undefined);
+    return hook.current.rows[0]!.draft!;
+  };
+  const value = { author: 'ada', text: 'typed' };
+  const command = vi.fn(async () => undefined);
+  const { save, set } = openDraft();
+  expect(isWarning()).toBe(false);
+  set({ value });
+  for (const each of [save, save]) each(command);
+  await cluster.until('the edit is saved', () => command.mock.settledResults.length > 0);
+  await cluster.pass(200);
+  expect(command.mock.calls).toMatchObject([[{ value }, { value: { text: 'old' } }]]);
+
+  openDraft().set({ value: { ...value, text: 'private' } });
+  hook.render(undefined);
+  expect(isWarning()).toBe(true);
+  setUser('bob');
+  link.cut();
+  await cluster.until('the draft has ended', () => hook.current.rows.every(({ draft }) => !draft));
+  await cluster.until('the list has loaded for bob', () => hook.current.status === 'live');
+  expect(hook.current.rows.filter(({ draft }) => draft)).toEqual([]);
+  expect(isWarning()).toBe(false);
+});

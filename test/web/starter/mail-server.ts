@@ -26,7 +26,8 @@ export class MailServer {
     onData: (stream, { envelope }, reply) =>
       void text(stream).then((message) => {
         // Long lines are encoded as quoted-printable.
-        this.mails.push({ to: envelope.rcptTo[0]!.address, text: message.replaceAll('=\r\n', '') });
+        const decoded = message.replaceAll('=\r\n', '').replaceAll('=3D', '=');
+        this.mails.push({ to: envelope.rcptTo[0]!.address, text: decoded });
         return this.mode === 'silent' ? this.gate.cut() : reply();
       }),
   });
@@ -51,6 +52,8 @@ export class MailServer {
 
   /** Returns the links in the mails to an address, the oldest first. */
   listLinks(address: string): string[] {
-    return this.mails.filter(({ to }) => to === address).map((mail) => /\S+\/reset#\w+/.exec(mail.text)![0]);
+    return this.mails
+      .filter(({ to }) => to === address)
+      .map((mail) => /\S+\/reset\S*#\w+/.exec(mail.text)![0]);
   }
 }

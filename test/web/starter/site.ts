@@ -4,21 +4,14 @@ import { organization } from 'better-auth/plugins';
 import { connect } from 'decoraft/client';
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import {
-  existsSync,
-  mkdtempSync,
-  readFileSync,
-  realpathSync,
-  rmSync,
-  symlinkSync,
-  writeFileSync,
-} from 'node:fs';
+import { mkdtempSync, readFileSync, realpathSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { run } from '../../../packages/cli/dist/run.js';
 import { freePeers, until } from '../../support/node-process.js';
+import { type Caddy, startCaddy } from '../caddy.js';
 import { Gate } from './gate.js';
 import { MailServer } from './mail-server.js';
 
@@ -42,7 +35,7 @@ export class Site {
   readonly #ports: Ports;
   readonly #hasProxy: boolean;
   #server: ChildProcess | undefined;
-  #proxy: ChildProcess | undefined;
+  #proxy: Caddy | undefined;
 
   static async create({ hasProxy }: { hasProxy: boolean }): Promise<Site> {
     const addresses = Object.entries(await freePeers(PORT_NAMES));
@@ -105,7 +98,7 @@ export class Site {
   }
 
   async close(): Promise<void> {
-    await Promise.all([kill(this.#server), kill(this.#proxy), this.gate.close(), this.mail.close()]);
+    await Promise.all([kill(this.#server), this.#proxy?.close(), this.gate.close(), this.mail.close()]);
     rmSync(this.#root, { recursive: true, force: true });
   }
 
@@ -124,34 +117,8 @@ export class Site {
       await execute(process.execPath, `node_modules/${line}`.split(' '), { cwd, env });
   }
 
-  /** Caddy issues a certificate from an authority of its own, which it keeps in the project's folder. */
   async #startProxy(): Promise<void> {
-    const root = this.#root;
-    const config = `{
-      admin off
-      skip_install_trust
-      auto_https disable_redirects
-      default_bind 127.0.0.1
-    }
-    ${this.origin} {
-      tls internal
-      encode gzip
-      reverse_proxy 127.0.0.1:${this.#ports.gate}
-    }`;
-    writeFileSync(join(root, 'Caddyfile'), config);
-    const env = { HOME: root };
-    const proxy = spawn(await installCaddy(), ['run'], {
-      cwd: root,
-      env,
-      stdio: ['ignore', 'ignore', 'pipe'],
-    });
-    this.#proxy = proxy;
-    let log = '';
-    proxy.stderr.on('data', (data: Buffer) => void (log += data.toString()));
-    await until('Caddy has a certificate', () => {
-      if (proxy.exitCode !== null) throw new Error(`Caddy has ended:\n${log}`);
-      return log.includes('certificate obtained');
-    });
+    this.#proxy = await startCaddy(this.origin, this.#ports.gate);
   }
 }
 
@@ -161,15 +128,6 @@ async function runDecoraft(cwd: string, ...args: string[]): Promise<void> {
   const untilInterrupted = (): Promise<never> => new Promise(() => undefined);
   const code = await run(args, { cwd, print, printError: print, printOver: undefined, untilInterrupted });
   if (code !== 0) throw new Error(`decoraft ${args.join(' ')} has failed:\n${lines.join('\n')}`);
-}
-
-/** Installs Caddy from conda-forge once, and returns its path. */
-async function installCaddy(): Promise<string> {
-  const prefix = join(NODE_MODULES, '.cache/caddy');
-  const path = join(prefix, 'bin/caddy');
-  const flags = ['--yes', '--quiet', '--prefix', prefix, '--override-channels', '--channel', 'conda-forge'];
-  if (!existsSync(path)) await execute('micromamba', ['create', ...flags, 'caddy']);
-  return path;
 }
 
 async function kill(child: ChildProcess | undefined): Promise<void> {

@@ -144,6 +144,22 @@ export class User {
     }
   }
 
+  /** Types where the focus is. */
+  async typeOn(text: string): Promise<void> {
+    await this.page.send('Input.insertText', { text });
+  }
+
+  /** Waits until the control with that name or label has the focus. */
+  async seeFocus(name: string): Promise<void> {
+    const names = '((each) => [each.name, each.ariaLabel, each.textContent])(document.activeElement)';
+    await this.waitFor(`${names}.includes(${JSON.stringify(name)})`);
+  }
+
+  /** Waits until the input with that name has that text. */
+  async seeValue(name: string, text: string): Promise<void> {
+    await this.waitFor(`document.querySelector('[name=${name}]').value === ${JSON.stringify(text)}`);
+  }
+
   async submit(fields: Readonly<Record<string, string>>): Promise<void> {
     await this.type(fields);
     await this.press('Enter');

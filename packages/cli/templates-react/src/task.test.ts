@@ -48,12 +48,12 @@ test('a removed member loses access, also to her own tasks', () => {
 test('a task needs a short title', () => {
   const { tasks } = setUp();
   expect(() => tasks.get('red/2').create(' ')).toThrow('Enter a title first.');
-  expect(() => tasks.get('red/1').rename('x'.repeat(201))).toThrow('200 characters');
+  expect(() => tasks.get('red/1').rename('x'.repeat(201), 'Ship it')).toThrow('200 characters');
 });
 
 test('a repeated creation changes nothing', () => {
   const { listTitles, tasks } = setUp();
-  tasks.get('red/1').rename('Ship it today');
+  tasks.get('red/1').rename('Ship it today', 'Ship it');
   tasks.get('red/1').create('Ship it');
   expect(listTitles('red')).toEqual(['Ship it today']);
 });

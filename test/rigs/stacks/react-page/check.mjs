@@ -41,7 +41,7 @@ void test('one command runs the starter with its login, and a saved machine reac
   await owner.click('Log in');
   await owner.see('Welcome back');
   await owner.saveScreenshot('login');
-  await ada.click('I have an account');
+  await ada.see('Welcome back');
   await ada.submit({ email: 'ada@example.org', password: 'another password' });
   await ada.see('Log out');
 
@@ -218,19 +218,18 @@ void test('two users share a team in the production build', async (context) => {
   await context.test('logging out ends the token, also on another server', async () => {
     const copy = await connectAs(context, ada);
     await ada.click('Log out');
-    await ada.see('Create your account');
+    await ada.see('Welcome back');
     await until('the copy of the token is refused', () => copy.status === 'unauthenticated');
   });
 
   await context.test('a logout in another tab closes the page', async () => {
-    await ada.click('I have an account');
     await ada.submit({ email: 'ada@example.org', password: 'not the password' });
     await ada.see('Invalid email or password');
     await ada.submit({ password: PASSWORD });
     await ada.seeTasks(DEMO, ANNOUNCEMENT);
     const request = { method: 'POST', headers: { 'content-type': 'application/json' }, body: '{}' };
     await ada.page.evaluate(`void fetch('/api/auth/sign-out', ${JSON.stringify(request)})`);
-    await ada.see('Create your account');
+    await ada.see('Welcome back');
   });
 });
 

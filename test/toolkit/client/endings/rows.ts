@@ -445,6 +445,7 @@ export const ROWS: Readonly<Record<string, Row>> = {
       'useEditableList',
       'useCommand',
       'useAction',
+      'useForm',
       'useConnection',
     ],
     outcomes: ALWAYS_WORKS,
@@ -484,6 +485,6 @@ export const WITHOUT_STATE: readonly string[] = `
   fromRunError getHttpStatus getMovedRanges getSlot HashRing HEALTH_SERVICE HealthClient IdempotencyConflict
   isRejected listNamedSubscriptions MASTER_NAME MasterClient MEMBER_REGISTRY_NAME NEXT_STEP onAbort runDisposer
   REFLECTION_SERVICE ReflectionClient Secret skipNamedEvent SLOT_COUNT StaleReceipt toLogValue UnrecoverableError
-  ignoreRepeats useLeaveWarning webSocketDialer`
+  clearErrors ignoreRepeats useLeaveWarning webSocketDialer`
   .trim()
   .split(/\s+/);

@@ -1,8 +1,9 @@
 import { confirmLeaving, useLive } from '@decoraft/react';
 import { useState } from 'react';
 import type { AppClient } from '../generated/client.js';
+import type { ProfileClient } from '../generated/profile.client.js';
 import { AuthForm } from './auth-form.js';
-import { auth } from './auth.js';
+import { auth, hasCode } from './auth.js';
 import { Members } from './members.js';
 import { Tasks } from './tasks.js';
 
@@ -10,7 +11,8 @@ import { Tasks } from './tasks.js';
 const search = new URLSearchParams(location.search);
 
 export function App({ app, user }: { app: AppClient; user: { id: string; name: string } }) {
-  const { value, error } = useLive(app.profiles.get(user.id).teams);
+  const profile = app.profiles.get(user.id);
+  const { value, error } = useLive(profile.teams);
   // Keeps the last teams while the login is interrupted. Otherwise `Tasks` would unmount, and lose its unsaved edits.
   const [teams, setTeams] = useState(value);
   if (value && value !== teams) setTeams(value);
@@ -19,7 +21,7 @@ export function App({ app, user }: { app: AppClient; user: { id: string; name: s
 
   function renderView() {
     if (!teams) return <p className="note">{error?.plainMessage ?? 'Loading…'}</p>;
-    if (!teamId) return <NewTeam />;
+    if (!teamId) return <NewTeam profile={profile} />;
     if (!team) return <p className="note">You are not a member of this team.</p>;
     return (
       <main key={teamId} className="team">
@@ -54,13 +56,24 @@ async function logOut() {
   location.assign('/');
 }
 
-function NewTeam() {
-  // Better Auth refuses a second team with the same slug, so a retry after a lost reply creates no duplicate.
-  const [slug, setSlug] = useState(() => crypto.randomUUID());
+function NewTeam({ profile }: { profile: ProfileClient }) {
+  // Better Auth refuses a second team with the same slug, so a retry cannot overtake a slow attempt.
+  const [slugStart, setSlugStart] = useState(() => crypto.randomUUID());
+
+  async function findOrCreate(name: string): Promise<{ id: string }> {
+    // An earlier attempt may have succeeded, although its reply was lost.
+    const earlier = (await profile.teams()).find((team) => team.isOwner && team.name === name);
+    try {
+      return earlier ?? (await auth.organization.create({ name, slug: slugStart + name }));
+    } catch (thrown) {
+      // An attempt that has stopped halfway keeps its slug, so the next one needs another.
+      if (hasCode(thrown, 'ORGANIZATION_ALREADY_EXISTS')) setSlugStart(crypto.randomUUID());
+      throw thrown;
+    }
+  }
 
   async function createTeam({ name }: Record<string, string>) {
-    const { id } = await auth.organization.create({ name, slug });
-    setSlug(crypto.randomUUID()); // The button "Back" may restore this page.
+    const { id } = await findOrCreate(name.trim());
     if (search.has('new')) location.assign(`/?team=${id}`);
     // The first team appears by itself, and a reload would lose what the user has typed there.
     else history.replaceState(null, '', `/?team=${id}`);

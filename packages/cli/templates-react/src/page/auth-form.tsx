@@ -1,5 +1,5 @@
-import { useAction } from '@decoraft/react';
-import type { ReactNode, SyntheticEvent } from 'react';
+import { useForm } from '@decoraft/react';
+import type { ReactNode } from 'react';
 import { getMessage } from './auth.js';
 
 interface Props {
@@ -10,16 +10,11 @@ interface Props {
 
 /** A form that calls Better Auth. After a failure, it shows the reason, and keeps the input. */
 export function AuthForm({ onSubmit, children }: Props) {
-  const { run, isPending, error } = useAction(async (event: SyntheticEvent<HTMLFormElement>) => {
-    event.preventDefault();
-    const form = event.currentTarget;
-    await onSubmit(Object.fromEntries(new FormData(form)) as Record<string, string>);
-    form.reset();
-  });
+  const { submit, isPending, error } = useForm(onSubmit);
 
   return (
-    <form onSubmit={(event) => void run(event)}>
-      <fieldset disabled={isPending}>{children}</fieldset>
+    <form onSubmit={submit} aria-busy={isPending}>
+      <fieldset>{children}</fieldset>
       {error && <p role="alert">{getMessage(error)}</p>}
     </form>
   );

@@ -32,6 +32,8 @@ export function getMessage({ cause, plainMessage }: DecoraftError): string {
   return response.error?.message ?? 'The server has not confirmed the request. Please try again.';
 }
 
+export const hasCode = (thrown: unknown, code: string) => (thrown as BetterFetchError).error?.code === code;
+
 interface Login {
   user: { id: string; name: string; email: string };
   token: string;

@@ -1,14 +1,20 @@
+import { clearErrors } from '@decoraft/react';
 import { useState } from 'react';
 import { AuthForm } from './auth-form.js';
 import { auth, type InvitationLink } from './auth.js';
 
 export function Login({ invitation }: { invitation?: InvitationLink }) {
-  const [isNew, setIsNew] = useState(location.search !== '?login');
+  const [isNew, setIsNew] = useState(!localStorage['hasAccount']);
 
   async function logIn({ name, email, password }: Record<string, string>) {
     if (isNew) await auth.signUp.email({ name, email, password });
     else await auth.signIn.email({ email, password });
     location.reload();
+  }
+
+  function switchForm() {
+    clearErrors();
+    setIsNew(!isNew);
   }
 
   return (
@@ -42,7 +48,7 @@ export function Login({ invitation }: { invitation?: InvitationLink }) {
         </label>
         <button className="primary">{isNew ? 'Sign up' : 'Log in'}</button>
       </AuthForm>
-      <button onClick={() => setIsNew(!isNew)}>{isNew ? 'I have an account' : 'I need an account'}</button>
+      <button onClick={switchForm}>{isNew ? 'I have an account' : 'I need an account'}</button>
       {!isNew && <a href={`/reset${location.search}`}>I forgot my password</a>}
     </main>
   );

@@ -18,6 +18,7 @@ async function openPage() {
   const address = `${location.origin.replace('http', 'ws')}/db`;
   const [, route, teamId] = location.pathname.split('/');
   if (route === 'reset') {
+    localStorage['hasAccount'] = true;
     const token = location.hash.slice(1);
     return <Reset token={token} isValid={token !== '' && (await isResetLinkValid(token))} />;
   }
@@ -26,6 +27,7 @@ async function openPage() {
     return <PublicTasks app={createAppClient(cluster)} teamId={teamId} />;
   }
   const login = await fetchLogin();
+  if (login) localStorage['hasAccount'] = true; // `Login` then starts with the login, not with the sign-up.
   const invitationId = new URLSearchParams(location.search).get('invitation');
   if (invitationId) return <Invitation invitation={await fetchInvitation(invitationId)} user={login?.user} />;
   if (!login) return <Login />;

@@ -1,7 +1,6 @@
-import type { BetterFetchError } from 'better-auth/client';
 import { useState } from 'react';
 import { AuthForm } from './auth-form.js';
-import { auth } from './auth.js';
+import { auth, hasCode } from './auth.js';
 
 /** The page `/reset` first sends a link by mail. That link leads to `/reset#TOKEN`, which sets the password. */
 export function Reset({ token, isValid }: { token: string; isValid: boolean }) {
@@ -9,7 +8,7 @@ export function Reset({ token, isValid }: { token: string; isValid: boolean }) {
 
   async function request({ email }: Record<string, string>) {
     setStep('request');
-    await auth.requestPasswordReset({ email });
+    await auth.requestPasswordReset({ email, redirectTo: `/${location.search}` });
     setStep('requested');
   }
 
@@ -18,7 +17,7 @@ export function Reset({ token, isValid }: { token: string; isValid: boolean }) {
       await auth.resetPassword({ token, newPassword: password });
       setStep('done');
     } catch (thrown) {
-      if ((thrown as BetterFetchError).error?.code !== 'INVALID_TOKEN') throw thrown;
+      if (!hasCode(thrown, 'INVALID_TOKEN')) throw thrown;
       setStep('expired');
     }
   }
@@ -28,7 +27,7 @@ export function Reset({ token, isValid }: { token: string; isValid: boolean }) {
       <main className="card dialog">
         <h1>Your password has changed</h1>
         <p>We have logged you out on all devices.</p>
-        <a className="primary" href="/?login">
+        <a className="primary" href={`/${location.search}`}>
           Log in
         </a>
       </main>

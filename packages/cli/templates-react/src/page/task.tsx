@@ -9,33 +9,31 @@ interface Props {
   task: TaskClient;
 }
 
-export function Task({ list, row: { item, status, isRemoving, error, retry, discard }, task }: Props) {
-  /** The new title, while the user edits it. */
-  const [draft, setDraft] = useState<string>();
+export function Task({ list, row: { item, status, isRemoving, error, retry, discard, draft }, task }: Props) {
+  // When the editor closes, its focus returns to the button that has opened it.
+  const [wasEdited, setWasEdited] = useState(false);
   const setDone = (isDone: boolean) => void list.change(item, { isDone }, () => task.setDone(isDone));
 
-  function rename(event: SyntheticEvent, title: string) {
+  function rename(event: SyntheticEvent) {
     event.preventDefault();
-    setDraft(undefined);
-    // If the title is refused, opens it again.
-    list.change(item, { title }, () => task.rename(title)).catch(() => setDraft((typed) => typed ?? title));
+    draft?.save(({ title }, seen) => task.rename(title, seen.title));
   }
 
-  if (draft !== undefined) {
+  if (draft) {
     return (
       <li>
-        <form onSubmit={(event) => rename(event, draft)}>
-          <fieldset onKeyDown={({ key }) => key === 'Escape' && setDraft(undefined)}>
+        <form onSubmit={rename} onFocus={() => setWasEdited(true)}>
+          <fieldset onKeyDown={({ key }) => key === 'Escape' && draft.cancel()}>
             <input
               name="newTitle"
               aria-label="New title"
               autoComplete="off"
               autoFocus
-              value={draft}
-              onChange={(event) => setDraft(event.target.value)}
+              value={draft.value.title}
+              onChange={(event) => draft.set({ title: event.target.value })}
             />
             <button className="primary">Save</button>
-            <button type="button" onClick={() => setDraft(undefined)}>
+            <button type="button" onClick={draft.cancel}>
               Cancel
             </button>
           </fieldset>
@@ -56,8 +54,9 @@ export function Task({ list, row: { item, status, isRemoving, error, retry, disc
         <span>{item.title}</span>
       </label>
       {status === 'pending' && <small>{isRemoving ? 'Removing…' : 'Saving…'}</small>}
-      <fieldset disabled={isRemoving}>
-        <button aria-label={`Edit ${item.title}`} title="Edit" onClick={() => setDraft(item.title)}>
+      {/* A click on these buttons leaves the focus where the user was typing. */}
+      <fieldset disabled={isRemoving} onMouseDown={(event) => event.preventDefault()}>
+        <button aria-label={`Edit ${item.title}`} autoFocus={wasEdited} onClick={() => list.edit(item)}>
           ✎
         </button>
         <button aria-label={`Remove ${item.title}`} onClick={() => void list.remove(item, task.remove)}>

@@ -18,6 +18,7 @@ export function Tasks({ app, teamId, teamName }: { app: AppClient; teamId: strin
   function submit(event: SyntheticEvent) {
     event.preventDefault();
     setDraft('');
+    if (filter === 'done') setFilter('all'); // That filter would hide the new task.
     // A retry has the same key, so it cannot create a second task.
     const key = `${teamId}/${crypto.randomUUID()}`;
     list

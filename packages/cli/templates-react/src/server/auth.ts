@@ -30,10 +30,10 @@ export function createAuth(cluster: Cluster, { origin, cookieSecret, mailer }: O
     emailAndPassword: {
       enabled: true,
       revokeSessionsOnPasswordReset: true,
-      async sendResetPassword({ user, token }): Promise<void> {
+      async sendResetPassword({ user, token, url }): Promise<void> {
         const { internalAdapter } = await auth.$context;
         // Waiting for the mail would reveal that the address has an account.
-        sendResetLink(mailer!, internalAdapter, { to: user.email, origin, token }).catch(console.error);
+        sendResetLink(mailer!, internalAdapter, { to: user.email, origin, token, url }).catch(console.error);
       },
       // Her other links end too.
       async onPasswordReset({ user }): Promise<void> {
@@ -43,6 +43,7 @@ export function createAuth(cluster: Cluster, { origin, cookieSecret, mailer }: O
     },
     hooks: {
       before: createAuthMiddleware(async (request) => {
+        checkName(request.body?.name);
         if (request.path === '/sign-out') await deleteSession(request);
         return request.path === '/request-password-reset' ? checkResetRequest(request, mailer) : undefined;
       }),
@@ -77,6 +78,12 @@ export function createAuth(cluster: Cluster, { origin, cookieSecret, mailer }: O
 async function deleteSession({ context, getSignedCookie }: GenericEndpointContext): Promise<void> {
   const token = await getSignedCookie(context.authCookies.sessionToken.name, context.secret);
   if (token) await context.internalAdapter.deleteSessions([token]);
+}
+
+/** Refuses an invisible name for a user or a team. */
+function checkName(name: unknown): void {
+  if (typeof name === 'string' && /^[\s\p{Default_Ignorable_Code_Point}]*$/u.test(name))
+    throw new APIError('BAD_REQUEST', { message: 'Enter a name first.' });
 }
 
 async function checkLength(user: object): Promise<void> {

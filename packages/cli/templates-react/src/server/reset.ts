@@ -38,10 +38,12 @@ export async function checkResetRequest({ body, context }: GenericEndpointContex
 export async function sendResetLink(
   mailer: Mailer,
   records: Records,
-  { to, origin, token }: { to: string; origin: string; token: string },
+  { to, origin, token, url }: Record<'to' | 'origin' | 'token' | 'url', string>,
 ): Promise<void> {
+  // `url` ends with the caller's `redirectTo`. Only the ID of an invitation passes from there into the mail.
+  const search = /\?invitation=[\w-]{1,40}/.exec(decodeURIComponent(url))?.[0] ?? '';
   // Browsers do not send the part after #, so the token appears in no log of a proxy.
-  const text = `Open this link within an hour to choose a new password:\n${origin}/reset#${token}`;
+  const text = `Open this link within an hour to choose a new password:\n${origin}/reset${search}#${token}`;
   try {
     await mailer.sendMail({ to, subject: 'Reset your password', text });
   } catch (error) {
