@@ -43,6 +43,18 @@ it('a date stays a date, and a secret cannot be edited', async () => {
   await expect(edit(key, 'token', '"guessed"')).rejects.toThrow('a secret cannot be edited');
 });
 
+it('refuses a value of another type, and a text that is not an address', async () => {
+  const key = `user/${(await signUp(auth, 'eve')).id}`;
+  for (const json of ['"yes"', '1', 'null'])
+    await expect(edit(key, 'emailVerified', json)).rejects.toThrow(`must be a boolean, got ${json}`);
+  await expect(edit(key, 'banned', '"no"')).rejects.toThrow('user.banned must be a boolean');
+  await expect(edit(key, 'createdAt', '7')).rejects.toThrow('user.createdAt must be a date');
+  for (const json of ['""', '"eve"'])
+    await expect(edit(key, 'email', json)).rejects.toThrow('must be an address');
+  await edit(key, 'emailVerified', 'true');
+  await edit(key, 'banned', 'null');
+});
+
 it('refuses an address that another user has, or that Better Auth would not find', async () => {
   await signUp(auth, 'cy');
   const key = `user/${(await signUp(auth, 'dan')).id}`;

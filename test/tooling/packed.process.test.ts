@@ -113,7 +113,7 @@ it('the example of the README runs a service, a machine and a membership on thre
   await using cluster = await connect(['127.0.0.1:2201'], { connectTimeoutMs: LIMIT_MS });
   await until('a node leads', async () => (await cluster.info().catch(() => undefined))?.leader, LIMIT_MS);
 
-  const worker = await start('worker.ts');
+  const worker = await start('worker.ts', 'ada');
   let output = '';
   for (const stream of [worker.stdout, worker.stderr]) stream.on('data', (text) => (output += text));
   // The event and the result of the query may arrive in either order.

@@ -316,7 +316,6 @@ describe('the console in Chromium', () => {
     await fill('textarea', '5');
     await click('dialog .primary');
     await see('has changed to 4');
-    await tab.add('tea', 3);
     await click('dialog .primary');
     await expect.poll(() => tab.getTotal()).toBe(5);
 

@@ -47,6 +47,16 @@ export function useLive<Value>(query: LiveQuery<Value>): LiveSnapshot<Value> {
 export function settle<Value>(work: Promise<Value>): Promise<Loaded<Value>> {
   return work.then(
     (value) => ({ value }),
-    (thrown: unknown) => ({ error: DecoraftError.from(thrown) }),
+    (thrown: unknown) => ({ error: toConsoleError(thrown) }),
   );
+}
+
+/** The client reports all known nodes as unreachable, but the transport of `connection.ts` dials only one of them. */
+function toConsoleError(thrown: unknown): DecoraftError {
+  const error = DecoraftError.from(thrown);
+  error.message = error.message.replace(
+    /no node is reachable \(tried [^)]*\)[^;]*?(?=\)?(;|$))/,
+    'the node of this console does not respond',
+  );
+  return error;
 }

@@ -1,6 +1,7 @@
 /** Connects, signs in, and shows the view that the fragment of the URL names: `#log/main`. */
 import { render } from 'preact';
 import { useLayoutEffect, useState } from 'preact/hooks';
+import { ignoreRepeats } from '../../react/src/repeats.js';
 import { type DashboardRecord, DATA_BROWSER } from '../src/toolkit/dashboard/index.js';
 import { getRootGroup } from '../src/toolkit/protocol/index.js';
 import { Badge, formatNumber, Placeholder } from './components.js';
@@ -15,6 +16,7 @@ import { Log } from './views/log.js';
 import { Members } from './views/members.js';
 import { Messages } from './views/messages.js';
 import { Methods } from './views/methods.js';
+import { OfflineNotice } from './views/offline.js';
 import { Health, Overview } from './views/overview.js';
 import { Sessions, Timers, Versions } from './views/state.js';
 
@@ -218,11 +220,7 @@ function App(connection: Connection) {
           </>
         )}
       </main>
-      {error && (
-        <p class="toast" role="alert">
-          The node does not respond, so these values may be old. Reconnecting…
-        </p>
-      )}
+      {error && <OfflineNotice node={node} />}
     </div>
   );
 }
@@ -237,5 +235,6 @@ async function start(): Promise<void> {
 
 dataset['theme'] = localStorage.getItem('theme') ?? '';
 addEventListener('keydown', handleShortcut);
+ignoreRepeats();
 render(<Placeholder source={{}} />, root);
 await start();

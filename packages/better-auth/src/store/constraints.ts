@@ -3,7 +3,7 @@ import { ref } from 'decoraft';
 import { AuthRecord, type ParentLink, type RecordState } from './auth-record.machine.js';
 import { listValueKeys, toRecordKey, type ValueKey } from './keys.js';
 import { MAX_RECORD_LENGTH } from './limits.js';
-import { type Fields, getId, type Model, toPlain } from './records.js';
+import { type Fields, getId, type Model, toPlain, type Value } from './records.js';
 
 /** The adapter recognises a duplicate by this text. */
 export const DUPLICATE = 'unique constraint';
@@ -13,6 +13,13 @@ const STANDARD_UNIQUE = new Map([
   ['user', [['email'], ['username'], ['phoneNumber']]],
   ['organization', [['slug']]],
   ['member', [['organizationId', 'userId']]],
+]);
+
+/** The types of the fields that each user has. They also allow an operator to correct a value of another type. */
+const USER_TYPES = new Map([
+  ['name', 'string'],
+  ['email', 'string'],
+  ['emailVerified', 'boolean'],
 ]);
 
 export function checkLength({ name }: Model, fields: Fields): void {
@@ -46,11 +53,35 @@ export function checkIntervention(before: RecordState, after: RecordState): void
     throw new Error(
       `the ${changed ?? 'model'} of a ${before.model} cannot change; delete the record with Better Auth, and create another`,
     );
-  const { email } = fields;
-  if (model === 'user' && email !== before.fields['email'] && email !== String(email).trim().toLowerCase())
-    throw new Error('Better Auth only finds an address in lower case and without spaces; write it that way');
+  checkTypes(model, before.fields, fields);
+  if (model === 'user' && fields['email'] !== before.fields['email']) checkAddress(String(fields['email']));
   const unique = [...before.unique, ...(STANDARD_UNIQUE.get(model) ?? [])];
   checkUnique({ name: model, unique }, before.fields, fields);
+}
+
+/** Throws if a field has changed to another type. Better Auth would take a text such as "no" for true. */
+function checkTypes(model: string, before: Fields, after: Fields): void {
+  for (const [field, value] of Object.entries(after)) {
+    const old = before[field] ?? null;
+    const required = model === 'user' ? USER_TYPES.get(field) : undefined;
+    const isFree = required === undefined && (old === null || value === null);
+    const expected = required ?? getType(old);
+    if (!isFree && toPlain(value) !== toPlain(old) && getType(value) !== expected)
+      throw new Error(
+        `${model}.${field} must be a ${expected}, got ${JSON.stringify(value)}; correct the value`,
+      );
+  }
+}
+
+function getType(value: Value): string {
+  return value instanceof Date ? 'date' : typeof toPlain(value);
+}
+
+function checkAddress(email: string): void {
+  if (email !== email.trim().toLowerCase())
+    throw new Error('Better Auth only finds an address in lower case and without spaces; write it that way');
+  if (!/^[^\s@]+@[^\s@]+$/.test(email))
+    throw new Error(`user.email must be an address such as "ada@example.org", got ${JSON.stringify(email)}`);
 }
 
 /** Finds the records that `after` refers to. Throws if a changed field refers to none. */

@@ -128,6 +128,8 @@ interface Outcome extends Loaded<unknown> {
 
 function Result({ error, status, value }: Outcome) {
   const isFresh = status === 'done' || status === 'live';
+  const renderValue = () =>
+    value === undefined ? <p>{status === 'done' ? 'Done.' : 'No value.'}</p> : <pre>{toJson(value, 2)}</pre>;
   return (
     <section class="card panel" role="status">
       <h2>
@@ -139,9 +141,7 @@ function Result({ error, status, value }: Outcome) {
         )}
       </h2>
       {error && <pre class="bad">{error.message}</pre>}
-      {!error && (isFresh || status === 'stale') && (
-        <pre>{value === undefined ? 'undefined' : toJson(value, 2)}</pre>
-      )}
+      {!error && (isFresh || status === 'stale') && renderValue()}
       {!status && <p class="muted">Fill in the arguments and press Enter.</p>}
     </section>
   );

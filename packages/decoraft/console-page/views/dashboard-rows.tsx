@@ -88,6 +88,11 @@ function joinTables(first: TableRecord, second: TableRecord): TableRecord {
   };
 }
 
+/** Completes "Search by …". */
+export function describeSearch({ columns, searchedBy }: TableRecord): string {
+  return searchedBy ?? columns[0]?.title.toLowerCase() ?? 'name';
+}
+
 interface RowControlsProps {
   readonly table: TableRecord;
   readonly selection: RowSelection;
@@ -102,7 +107,7 @@ export function RowControls({ onChange, selection, table }: RowControlsProps) {
       type="search"
       aria-label="Search"
       aria-keyshortcuts="/"
-      placeholder="Search (press /)"
+      placeholder={`Search by ${describeSearch(table)} (press /)`}
       value={search}
       onInput={(event) => onChange({ search: event.currentTarget.value })}
     />

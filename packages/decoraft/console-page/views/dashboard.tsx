@@ -14,7 +14,7 @@ import { Badge, type Column, Dialog, formatNumber, Placeholder, Table } from '..
 import { CHANGE_TIMEOUT_MS, type ViewProps } from '../connection.js';
 import { settle } from '../hooks.js';
 import { resolveLink, toDashboardLink } from '../links.js';
-import { isScanning, RowControls, type RowSelection, usePage } from './dashboard-rows.js';
+import { describeSearch, isScanning, RowControls, type RowSelection, usePage } from './dashboard-rows.js';
 import { Chart, Facts, Timeline, Value } from './dashboard-values.js';
 import { EditButton } from './edit.js';
 import { type ProblemRow, Problems } from './overview.js';
@@ -141,7 +141,8 @@ function getColumns(
 function describeEmpty(table: TableRecord, { filter, search }: RowSelection, isFirstPage: boolean): string {
   if (table.scan?.error) return 'The list cannot be read.';
   if (isScanning(table)) return 'Searching…';
-  if (search || filter) return 'Nothing matches.';
+  if (search) return `Nothing matches. This list is searched by ${describeSearch(table)}.`;
+  if (filter) return 'Nothing matches.';
   return isFirstPage ? table.empty : 'No further rows.';
 }
 

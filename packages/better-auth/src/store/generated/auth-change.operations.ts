@@ -14,7 +14,7 @@ export const AuthChange: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   ...application.getFacts('AuthChange', {
-    id: 'a4d3581ac0e1',
+    id: '96c3a6853c3d',
     fingerprint: {
       'command begin': 'b72e1e93cdef',
       'command confirm': '3925441339d2',
@@ -24,7 +24,7 @@ export const AuthChange: typeof Source = defineOperations(Source, TABLE, {
       'field timer': 'd25968d3a0f7',
       hooks: 'cc570b997284',
       'index byRevocation': '7c79708d4540',
-      bundle: '3907fdd75c67',
+      bundle: 'b09d9f68145b',
     },
     declarations: {
       staysInRoot: true,
@@ -48,7 +48,7 @@ export const AuthChange: typeof Source = defineOperations(Source, TABLE, {
   isBuiltIn: true,
   sources: {
     '../auth-change.machine.ts': '698c3520',
-    '../constraints.ts': 'acd995ee',
+    '../constraints.ts': 'b3cb099f',
     '../keys.ts': '7cdd80c8',
     '../records.ts': 'be437fb1',
   },

@@ -22,7 +22,7 @@ export const AuthRecord: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   ...application.getFacts('AuthRecord', {
-    id: 'f39cff2adef7',
+    id: '404e21b03940',
     fingerprint: {
       'command remove': 'e4afffcd26de',
       'command removeIf': '7ca5809a3d73',
@@ -35,10 +35,10 @@ export const AuthRecord: typeof Source = defineOperations(Source, TABLE, {
       'field links': '17b5f9153100',
       'field model': 'b133ce779030',
       'field unique': '17b5f9153100',
-      hooks: 'bb71d312c4d6',
+      hooks: '90d59d642f53',
       'index byParent': '5a74b5f96969',
       'index byValue': 'da7356781253',
-      bundle: '8b2fe1d41279',
+      bundle: '0f38bc7689d1',
     },
     declarations: {
       staysInRoot: true,
@@ -78,7 +78,7 @@ export const AuthRecord: typeof Source = defineOperations(Source, TABLE, {
   isBuiltIn: true,
   sources: {
     '../auth-record.machine.ts': '3a9a6eaa',
-    '../constraints.ts': 'acd995ee',
+    '../constraints.ts': 'b3cb099f',
     '../keys.ts': '7cdd80c8',
     '../records.ts': 'be437fb1',
   },

@@ -14,7 +14,7 @@ export const AuthStore: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   ...application.getFacts('AuthStore', {
-    id: '2b8027ef28bc',
+    id: 'efd7bd154499',
     fingerprint: {
       'command beginFilling': '10bc75de83b9',
       'command commit': '77b9e9c1cabc',
@@ -27,7 +27,7 @@ export const AuthStore: typeof Source = defineOperations(Source, TABLE, {
       'field lastSerial': '731e8a229f21',
       hooks: 'd08928d98354',
       migration: '34de3321c900',
-      bundle: '49e2e4105479',
+      bundle: '174a7100e250',
     },
     declarations: {
       staysInRoot: true,
@@ -88,7 +88,7 @@ export const AuthStore: typeof Source = defineOperations(Source, TABLE, {
   isBuiltIn: true,
   sources: {
     '../auth-store.machine.ts': '9d2e2c41',
-    '../constraints.ts': 'acd995ee',
+    '../constraints.ts': 'b3cb099f',
     '../keys.ts': '7cdd80c8',
     '../limits.ts': '2013c751',
     '../plan.ts': '0a25e5fe',

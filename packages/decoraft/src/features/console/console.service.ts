@@ -153,9 +153,15 @@ export class ConsoleService extends RpcService {
     return { count: timers.count + entities.timerCount, nowMs, next };
   }
 
-  /** Reads the value at a path of the data browser for an edit; `undefined` if the path ends before a field. */
-  @rpc readValue(group: string, path: readonly string[]): EditableValue | undefined {
-    return this.#getGroup(group).replica.operator.readValue(path);
+  /**
+   * Reads the value at a path of the data browser for an edit; `undefined` if the path ends before a field. Needs a
+   * leader, because the value must include the last edit.
+   */
+  @rpc async readValue(group: string, path: readonly string[]): Promise<EditableValue | undefined> {
+    const { node, replica } = this.#getGroup(group);
+    await node?.reads.linearize();
+    await node?.snapshots.whenRestored();
+    return replica.operator.readValue(path);
   }
 
   /** Lists the messages and timers that have failed or wait. */

@@ -87,7 +87,14 @@ export { countInput, countKey, InputLimit, limitInput, VALUE_HEAP_BYTES } from '
 export { compareText, Heap, SequenceMap, WaitQueue, type WaitQueueEntry } from './ordering.js';
 export { PairMap } from './pair-map.js';
 export { parseOptions } from './parse-options.js';
-export { describeWait, type PendingWait, PendingWaits, type Wait, type WaitSource } from './pending-waits.js';
+export {
+  describeWait,
+  formatSeconds,
+  type PendingWait,
+  PendingWaits,
+  type Wait,
+  type WaitSource,
+} from './pending-waits.js';
 export {
   type Clock,
   createChildLogger,

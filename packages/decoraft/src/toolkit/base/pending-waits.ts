@@ -140,6 +140,7 @@ export function describeWait({ details, waitedMs, what }: PendingWait): string {
   return `waiting for ${what} for ${formatSeconds(waitedMs)}${details === '' ? '' : `: ${details}`}`;
 }
 
-function formatSeconds(durationMs: number): string {
+/** For messages: `15 s`. */
+export function formatSeconds(durationMs: number): string {
   return `${Math.round(durationMs / 1_000)} s`;
 }

@@ -69,6 +69,8 @@ export interface DashboardPage<Machine> {
     readonly next?: string | undefined;
     /** Whether the page applies the request's `search`. */
     readonly isSearchable?: boolean;
+    /** Completes "Search by …" in the search box, such as `name or address`. Default: the title of the first column. */
+    readonly searchedBy?: string;
     /** Shown instead of an empty table. */
     readonly empty?: string;
   };

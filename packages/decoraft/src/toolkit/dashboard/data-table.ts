@@ -64,7 +64,15 @@ export function showList(list: ItemList, request: DataRequest, clock: Clock): Pa
   }
   const { indexes, isReversible } = list;
   const scan = { count, error, fields: shownFields, indexes, isReversible };
-  return { columns, rows, next, scan, isSearchable: true, empty: 'Empty.' };
+  return {
+    columns,
+    rows,
+    next,
+    scan,
+    isSearchable: true,
+    searchedBy: request.field || 'key or field',
+    empty: 'Empty.',
+  };
 }
 
 function scanList(list: ItemList, request: DataRequest, clock: Clock): Scan {

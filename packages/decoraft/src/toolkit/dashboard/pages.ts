@@ -47,7 +47,7 @@ export function toPageRecord(page: Page, source: Source): Omit<PageRecord, 'isSt
 }
 
 function toTableRecord(table: PageTable, source: Source): TableRecord {
-  const { empty = 'Nothing to show.', hasMore = false, isSearchable = false, scan } = table;
+  const { empty = 'Nothing to show.', hasMore = false, isSearchable = false, scan, searchedBy } = table;
   const columns = Object.entries(table.columns).map(([key, field]) => ({ ...field, key }));
   const rows: RowRecord[] = [];
   let bytes = 0;
@@ -68,7 +68,15 @@ function toTableRecord(table: PageTable, source: Source): TableRecord {
     rows.push(row);
   }
   const next = hasMore || rows.length < table.rows.length ? rows.at(-1)?.key : table.next;
-  return { columns, rows, next, isSearchable, empty, ...(scan && { scan }) };
+  return {
+    columns,
+    rows,
+    next,
+    isSearchable,
+    empty,
+    ...(scan && { scan }),
+    ...(searchedBy && { searchedBy }),
+  };
 }
 
 function toActionRecord(action: DashboardAction<AnyMachine>, { machine }: Source): ActionRecord {

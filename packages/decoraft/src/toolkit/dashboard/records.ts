@@ -138,6 +138,7 @@ export interface TableRecord {
   /** `after` for the next rows; `undefined` if there are none. */
   readonly next: string | undefined;
   readonly isSearchable: boolean;
+  readonly searchedBy?: string;
   readonly empty: string;
   readonly scan?: ScanRecord;
 }

@@ -2,6 +2,7 @@ import {
   type Clock,
   DeadlineTimer,
   DecoraftError,
+  formatSeconds,
   getErrorMessageWithoutCode,
   MalformedBytes,
   type Resolvers,
@@ -138,7 +139,7 @@ export class ClientChannel implements Channel, ChannelLoad {
       timeoutMs: limits.keepAliveTimeoutMs,
       ping: () => this.#ping(),
       onDead: (silentMs) =>
-        this.#fail(CloseCode.policyViolation, `the server was silent for ${Math.round(silentMs)} ms`),
+        this.#fail(CloseCode.policyViolation, `the server was silent for ${formatSeconds(silentMs)}`),
     });
     if (hello.hasPulses) {
       const onMissed = (): void => this.#handleMissedPulse();

@@ -71,7 +71,8 @@ export class ConsoleServiceClient extends ServiceClient {
   }
 
   /**
-   * Reads the value at a path of the data browser for an edit; `undefined` if the path ends before a field.
+   * Reads the value at a path of the data browser for an edit; `undefined` if the path ends before a field. Needs a
+   * leader, because the value must include the last edit.
    * @see {@link ConsoleService.readValue}
    */
   readValue(group: string, path: readonly string[]): Promise<EditableValue | undefined> {

@@ -16,6 +16,7 @@ import type { MembershipState } from '../registry/membership-state.js';
 type Page = DashboardPage<AnyMachine>;
 
 const STATE: DashboardField = { title: 'State', type: 'state', tones: { online: 'good', offline: 'warn' } };
+const REMOVAL_NOTE = 'A member that has joined without an ID is removed when it goes offline.';
 
 /**
  * Reads the state of this node's replica directly. The queries of the registry return all members at once, and
@@ -24,7 +25,7 @@ const STATE: DashboardField = { title: 'State', type: 'state', tones: { online: 
 export function createMembershipDashboard(getState: () => MembershipState): Dashboard<AnyMachine> {
   return {
     title: 'Membership',
-    description: 'The processes of your application that have joined as members, and their groups.',
+    description: `The processes of your application that have joined as members, and their groups. ${REMOVAL_NOTE}`,
     metrics: {
       online: { name: 'decoraft_members_online', help: 'Members that are online.', title: 'Online' },
       offline: {
@@ -80,7 +81,11 @@ function showList(state: MembershipState, list: string, request: DashboardReques
     { title: 'Groups', path: ['groups'], isCurrent: list === 'groups', count: state.groups.size },
   ];
   if (list === 'members') return { tabs, table: listMembers(members, request) };
-  if (list === 'offline') return { tabs, table: listMembers(offline, request) };
+  if (list === 'offline')
+    return {
+      tabs,
+      table: { ...listMembers(offline, request), empty: `No member is offline. ${REMOVAL_NOTE}` },
+    };
   return list === 'groups' ? { tabs, table: listGroups(state, request) } : undefined;
 }
 
@@ -88,7 +93,11 @@ function listMembers(
   members: readonly MemberRecord[],
   request: DashboardRequest,
 ): NonNullable<Page['table']> {
-  const { hasMore, items } = selectRows(members, ({ id }) => id, request);
+  const { hasMore, items } = selectRows(
+    members,
+    ({ address, groups, id }) => [id, address, ...groups],
+    request,
+  );
   return {
     columns: {
       id: { title: 'Member' },
@@ -100,6 +109,7 @@ function listMembers(
     rows: items.map(toMemberRow),
     hasMore,
     isSearchable: true,
+    searchedBy: 'member, address or group',
     empty: 'No members.',
   };
 }
@@ -110,7 +120,7 @@ function toMemberRow({ address, groups, id, isOnline, sinceMs }: MemberRecord): 
 }
 
 function listGroups(state: MembershipState, request: DashboardRequest): NonNullable<Page['table']> {
-  const { hasMore, items } = selectRows([...state.groups.values()], ({ name }) => name, request);
+  const { hasMore, items } = selectRows([...state.groups.values()], ({ name }) => [name], request);
   return {
     columns: {
       name: { title: 'Group' },
@@ -128,14 +138,19 @@ function listGroups(state: MembershipState, request: DashboardRequest): NonNulla
   };
 }
 
-/** Returns the items of one page, sorted by their keys. */
+/**
+ * Returns the items of one page, sorted by their keys.
+ *
+ * @param getTexts Returns the key of an item, and further texts that a search compares.
+ */
 function selectRows<Item>(
   all: readonly Item[],
-  getKey: (item: Item) => string,
+  getTexts: (item: Item) => readonly [key: string, ...others: string[]],
   { after = '', limit, search }: DashboardRequest,
 ): { readonly items: readonly Item[]; readonly hasMore: boolean } {
+  const getKey = (item: Item): string => getTexts(item)[0];
   const matching = all.filter(
-    (item) => compareText(getKey(item), after) > 0 && getKey(item).includes(search),
+    (item) => compareText(getKey(item), after) > 0 && getTexts(item).some((text) => text.includes(search)),
   );
   const sorted = matching.toSorted((left, right) => compareText(getKey(left), getKey(right)));
   return { items: sorted.slice(0, limit), hasMore: sorted.length > limit };

@@ -152,6 +152,7 @@ export class WorkflowDashboard implements Dashboard<AnyMachine> {
         rows,
         next,
         isSearchable: true,
+        searchedBy: 'the start of the ID',
         empty: `No ${search ? 'such' : tab} runs.`,
       },
     };

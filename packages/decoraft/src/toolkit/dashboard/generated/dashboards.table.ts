@@ -47,5 +47,5 @@ type ScanRecord = { count: number; error: string | undefined; fields: string[]; 
 type TableRecord = { columns: { title: string; type?: "text" | "state" | "count" | "time" | "date" |
   "duration" | "error" | "data" | "session"; tone?: DashboardTone | undefined; tones?: Record<string,
   DashboardTone>; key: string }[]; rows: RowRecord[]; next: string | undefined; isSearchable: boolean;
-  empty: string; scan?: ScanRecord }
+  searchedBy?: string; empty: string; scan?: ScanRecord }
 `;

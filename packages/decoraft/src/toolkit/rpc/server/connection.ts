@@ -4,6 +4,7 @@ import {
   getErrorMessage,
   getErrorMessageWithoutCode,
   isUntrusted,
+  formatSeconds,
   type Logger,
   MalformedBytes,
   runOutsideStream,
@@ -469,7 +470,7 @@ export class ServerConnection implements ConnectionEvents {
       timeoutMs: limits.keepAliveTimeoutMs,
       ping: () => writeBare(this.#batcher, 'ping'),
       pulse: this.#hasPulses ? () => this.#sendPulse() : undefined,
-      onDead: (silentMs) => this.end(CloseCode.policyViolation, `silent for ${Math.round(silentMs)} ms`),
+      onDead: (silentMs) => this.end(CloseCode.policyViolation, `silent for ${formatSeconds(silentMs)}`),
     });
     this.#sendHello(identified, {
       principalId: token ? identified.caller?.principal.id : undefined,

@@ -96,6 +96,10 @@ export class HttpRoutes {
   async #respond(request: HttpRequest): Promise<HttpResponse> {
     const { method, path } = request;
     const handler = this.#handlers.get(path);
+    if (!handler && path.endsWith('/') && this.#handlers.has(path.slice(0, -1))) {
+      // The target is relative, because a proxy may serve this port below a path of its own.
+      return { status: 308, body: '', headers: { location: `../${path.split('/').at(-2)}` } };
+    }
     if (!handler) {
       const served = [
         'Decoraft clients over WebSocket',
