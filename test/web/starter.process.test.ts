@@ -1,7 +1,7 @@
 /** The page of the React starter tells its user what has happened. All tests share one build, and one browser. */
 import { connect } from 'decoraft/client';
 import { stableHash } from 'decoraft/internal/base';
-import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { chromiumFor, findChromium } from './chromium.js';
 import { Site } from './starter/site.js';
 import { User } from './starter/user.js';
@@ -250,6 +250,35 @@ function defineTests({ hasProxy }: { hasProxy: boolean }): void {
     await user.see('No tasks here.');
   });
 
+  it('late refusals show in their rows, lose no text, and leave the focus alone', async () => {
+    const { callTask, listSaved } = await openTeam('A', 'B');
+    for (const title of ['A', 'B']) {
+      await user.click(`Edit ${title}`);
+      await user.typeOn('1');
+      await callTask(title, 'rename', `${title}2`, title);
+    }
+    site.signalServer('SIGSTOP');
+    onTestFinished(() => site.signalServer('SIGCONT'));
+    await user.press('Enter');
+    await user.click('Save');
+    await user.click('Edit A1');
+    await user.typeOn('3');
+    await user.submit({ title: 'x'.repeat(201) });
+    await user.typeOn('buy');
+    site.signalServer('SIGCONT');
+    await expect
+      .poll(() => user.readAlerts())
+      .toEqual(['200 characters', '“B2”', '“A2”'].map((text) => expect.stringContaining(text)));
+    await user.see(`Not added: ${'x'.repeat(201)}`);
+    await user.typeOn(' milk');
+    await user.click('Add');
+    await user.seeFocus('title');
+    await user.see('buy milk');
+    await user.waitFor(`document.querySelectorAll('[name=newTitle]')[1].focus(), true`);
+    await user.press('Enter');
+    await expect.poll(listSaved).toEqual(['buy milk', 'B2', 'A13']);
+  });
+
   it('an error ends with its form or its editor', async () => {
     await user.visit(site.origin);
     await user.submit({ name: 'Ada', email: (await signUp('Ada')).email, password: PASSWORD });
@@ -308,11 +337,12 @@ function defineTests({ hasProxy }: { hasProxy: boolean }): void {
     await user.page.send('Fetch.enable', { patterns: [{ urlPattern: '*invite-member' }] });
     await user.submit({ email: 'grace@example.org' });
     await expect.poll(() => requests).toHaveLength(1);
-    await user.submit({ email: 'linus@example.org' });
+    await user.typeOn('linus');
+    await user.press('Enter');
     await user.page.send('Fetch.continueRequest', { requestId: requests[0]!.requestId });
     await user.see('Send this link only to grace@example.org');
     await user.page.send('Fetch.disable');
-    await user.seeValue('email', 'linus@example.org');
+    await user.seeValue('email', 'linus');
     expect(requests).toHaveLength(1);
   });
 

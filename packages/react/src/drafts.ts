@@ -1,11 +1,14 @@
 /** The open editors of a list, for `useEditableList`. A draft becomes an edit when the user saves it. */
-import type { EditableRow, Key } from './edits.js';
+import type { DecoraftError } from 'decoraft/client';
+import type { Edit, EditableRow, Key } from './edits.js';
 import { clearErrors } from './last-action.js';
 
 /** The values in the editor of a row, which the user has not submitted yet. */
 export interface Draft<Item> {
   /** The item from when the editor opened, with the changes of the user. */
   readonly value: Item;
+  /** The refusal that has opened the editor again. The user may be typing elsewhere by then. */
+  readonly error: DecoraftError | undefined;
   readonly set: (changes: Partial<Item>) => void;
   /** Closes the editor, and forgets its changes. */
   readonly cancel: () => void;
@@ -24,13 +27,14 @@ interface OpenDraft<Item> {
   readonly index: number;
   readonly seen: Item;
   readonly changes: Partial<Item>;
+  readonly error?: DecoraftError;
 }
 
 export interface DraftsOwner<Item> {
   readonly getKey: (item: Item) => Key;
   /** Returns the item that the query now has under a key, without unsaved edits. */
   readonly findSaved: (key: Key) => Item | undefined;
-  readonly change: (item: Item, changes: Partial<Item>, command: () => Promise<unknown>) => Promise<boolean>;
+  readonly submit: (edit: Edit<Item>) => Promise<boolean>;
   readonly onChanged: () => void;
 }
 
@@ -52,7 +56,8 @@ export class Drafts<Item> {
     const key = getKey(item);
     const index = shown.findIndex((row) => getKey(row.item) === key);
     clearErrors();
-    this.#openUnlessOpen(key, { index: Math.max(index, 0), seen: item, changes: {} });
+    if (!this.#drafts.has(key)) this.#drafts.set(key, { index: Math.max(index, 0), seen: item, changes: {} });
+    this.#owner.onChanged();
   }
 
   clear(): void {
@@ -76,9 +81,10 @@ export class Drafts<Item> {
   }
 
   /** A page may call these functions twice before it renders again, so they read the current draft. */
-  #toDraft(key: Key, { changes, seen }: OpenDraft<Item>): Draft<Item> {
+  #toDraft(key: Key, { changes, error, seen }: OpenDraft<Item>): Draft<Item> {
     return {
       value: { ...seen, ...changes },
+      error,
       set: (more) => {
         const open = this.#drafts.get(key);
         if (open) this.#drafts.set(key, { ...open, changes: { ...open.changes, ...more } });
@@ -100,14 +106,13 @@ export class Drafts<Item> {
       checked = this.#owner.findSaved(key) ?? checked;
       return command({ ...seen, ...changes }, seen);
     };
-    this.#owner
-      .change(seen, changes, send)
-      .catch(() => this.#openUnlessOpen(key, { ...open, seen: checked }));
-  }
-
-  #openUnlessOpen(key: Key, open: OpenDraft<Item>): void {
-    if (!this.#drafts.has(key)) this.#drafts.set(key, open);
-    this.#owner.onChanged();
+    const reopen = (error: DecoraftError): void => {
+      // The user may have opened the editor again, and typed on.
+      const latest = { ...changes, ...this.#drafts.get(key)?.changes };
+      this.#drafts.set(key, { ...open, seen: checked, changes: latest, error });
+      this.#owner.onChanged();
+    };
+    this.#owner.submit({ kind: 'change', item: seen, changes, command: send, isDraft: true }).catch(reopen);
   }
 
   #close(key: Key): OpenDraft<Item> | undefined {

@@ -52,6 +52,8 @@ export interface Edit<Item> {
   readonly kind: 'add' | 'change' | 'remove';
   readonly item: Item;
   readonly changes?: Partial<Item>;
+  /** Whether the editor of the row shows a refusal, in place of the list. */
+  readonly isDraft?: boolean;
   readonly command: () => Promise<unknown>;
 }
 
@@ -193,10 +195,11 @@ export class Edits<Item> {
 
   #handleRefusal(queue: Queue<Item>, refusal: DecoraftError): void {
     // Without the row, its later edits would fail too, and hide the reason.
-    const count = queue.edits[0]!.kind === 'add' ? queue.edits.length : 1;
+    const { isDraft, kind } = queue.edits[0]!;
+    const count = kind === 'add' ? queue.edits.length : 1;
     for (const { reject } of queue.edits.splice(0, count)) reject(refusal);
     queue.error = undefined;
-    this.#owner.onRefused(refusal);
+    if (!isDraft) this.#owner.onRefused(refusal);
   }
 
   #drop(queue: Queue<Item>): void {

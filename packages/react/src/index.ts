@@ -174,7 +174,7 @@ export function useEditableList<Args extends readonly [...unknown[], PageRequest
     return new Drafts<Item>({
       getKey,
       findSaved: (key) => latest.current.items.find((item) => getKey(item) === key),
-      change: (item, changes, command) => latestList.current.change(item, changes, command),
+      submit: (edit) => latestSubmit.current(edit),
       onChanged: renderAgain,
     });
   });
@@ -191,7 +191,8 @@ export function useEditableList<Args extends readonly [...unknown[], PageRequest
   useLeaveWarning(edits.hasUnsaved || drafts.hasUnsaved);
   const rows = edits.isLoggedOut ? [] : drafts.addTo(edits.getRows(items));
   const submit = (edit: Edit<Item>): Promise<boolean> => edits.submit(edit, rows);
-  const editable: EditableList<Item> = {
+  const latestSubmit = useLatest(submit);
+  return {
     ...list,
     rows,
     error: error ?? refusal,
@@ -200,8 +201,6 @@ export function useEditableList<Args extends readonly [...unknown[], PageRequest
     remove: (item, command) => submit({ kind: 'remove', item, command }),
     edit: (item) => drafts.open(item, rows),
   };
-  const latestList = useLatest(editable);
-  return editable;
 }
 
 /**
@@ -265,7 +264,7 @@ export interface FormState extends Omit<CommandState<[], unknown>, 'run'> {
 
 /**
  * Like {@link useAction}, for a form with uncontrolled inputs. The form needs no `disabled`, which would take the focus
- * from its inputs. A success resets the form, unless the user has typed on. A failure keeps the texts.
+ * from its inputs. A failure keeps the texts. A success resets the form, except for text that the user has typed since.
  *
  * @param action Receives the text of each input by its name.
  */
@@ -273,13 +272,21 @@ export function useForm(action: (fields: Record<string, string>) => Promise<unkn
   const { run, ...state } = useAction(async (form: HTMLFormElement) => {
     const fields = readFields(form);
     await action(fields);
-    if (JSON.stringify(readFields(form)) === JSON.stringify(fields)) form.reset();
+    clearSent(form, fields);
   });
   const submit: FormState['submit'] = (event) => {
     event.preventDefault();
     if (!state.isPending) void run(event.currentTarget);
   };
   return { ...state, submit };
+}
+
+function clearSent(form: HTMLFormElement, sent: Readonly<Record<string, string>>): void {
+  if (JSON.stringify(readFields(form)) === JSON.stringify(sent)) return form.reset();
+  form.querySelectorAll<HTMLInputElement>('[name]:read-write').forEach((input) => {
+    const text = sent[input.name];
+    if (text && input.value.startsWith(text)) input.value = input.value.slice(text.length);
+  });
 }
 
 function readFields(form: HTMLFormElement): Record<string, string> {

@@ -79,6 +79,10 @@ export class Site {
     });
   }
 
+  signalServer(signal: 'SIGSTOP' | 'SIGCONT'): void {
+    this.#server?.kill(signal);
+  }
+
   async killServer(): Promise<void> {
     await kill(this.#server);
     this.gate.cut();

@@ -28,7 +28,8 @@ export function Task({ list, row: { item, status, isRemoving, error, retry, disc
               name="newTitle"
               aria-label="New title"
               autoComplete="off"
-              autoFocus
+              // A late refusal must not take the focus from another input.
+              autoFocus={!draft.error || !document.activeElement?.matches('input')}
               value={draft.value.title}
               onChange={(event) => draft.set({ title: event.target.value })}
             />
@@ -37,6 +38,7 @@ export function Task({ list, row: { item, status, isRemoving, error, retry, disc
               Cancel
             </button>
           </fieldset>
+          {draft.error && <p role="alert">{draft.error.plainMessage}</p>}
         </form>
       </li>
     );

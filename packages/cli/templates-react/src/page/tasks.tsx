@@ -1,4 +1,4 @@
-import { useEditableList } from '@decoraft/react';
+import { useEditableList, useLeaveWarning } from '@decoraft/react';
 import { type SyntheticEvent, useState } from 'react';
 import { type Filter, FILTERS } from '../filter.js';
 import type { AppClient } from '../generated/client.js';
@@ -9,6 +9,8 @@ const STATUS = { loading: 'Loading', live: 'Live', stale: 'Reconnecting', failed
 export function Tasks({ app, teamId, teamName }: { app: AppClient; teamId: string; teamName: string }) {
   const [filter, setFilter] = useState<Filter>('all');
   const [draft, setDraft] = useState('');
+  const [refused, setRefused] = useState('');
+  useLeaveWarning(draft !== '');
   // Renders again whenever any member changes the list. Its rows also have this user's unsaved edits.
   const list = useEditableList(app.teams.get(teamId).tasks, [filter, { limit: 50 }], {
     getKey: ({ key }) => key,
@@ -18,13 +20,17 @@ export function Tasks({ app, teamId, teamName }: { app: AppClient; teamId: strin
   function submit(event: SyntheticEvent) {
     event.preventDefault();
     setDraft('');
+    setRefused('');
     if (filter === 'done') setFilter('all'); // That filter would hide the new task.
     // A retry has the same key, so it cannot create a second task.
     const key = `${teamId}/${crypto.randomUUID()}`;
     list
       .add({ key, title: draft, isDone: false }, () => app.tasks.get(key).create(draft))
-      // If the title is refused, restores the text, unless there is a new one.
-      .catch(() => setDraft((typed) => typed || draft));
+      .catch(() => {
+        // Restores the refused text. If the user has typed a new one, the page shows it below.
+        setDraft((typed) => typed || draft);
+        setRefused(draft);
+      });
   }
 
   return (
@@ -43,10 +49,13 @@ export function Tasks({ app, teamId, teamName }: { app: AppClient; teamId: strin
             value={draft}
             onChange={(event) => setDraft(event.target.value)}
           />
-          <button className="primary">Add</button>
+          <button className="primary" onMouseDown={(event) => event.preventDefault()}>
+            Add
+          </button>
         </fieldset>
       </form>
       {list.error && <p role="alert">{list.error.plainMessage}</p>}
+      {list.error && refused && refused !== draft && <small>Not added: {refused}</small>}
       <div className="filters">
         {FILTERS.map((name) => (
           <button key={name} aria-pressed={name === filter} onClick={() => setFilter(name)}>
