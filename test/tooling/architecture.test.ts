@@ -117,14 +117,15 @@ const FOLDERS: Readonly<Record<string, readonly string[]>> = {
     'api',
     'fields semantics',
     'modules',
-    'replica/common',
-    'replica/sessions',
-    'replica/timers',
-    'replica/machines',
-    'replica/events replica/live',
-    'replica/execution',
-    'replica/registry',
-    'replica/messages',
+    'entry sections',
+    'supervision quotas sessions',
+    'timers',
+    'machines',
+    'events live',
+    'instances',
+    'seams',
+    'registry',
+    'messages snapshot',
     'store',
     'store/pages',
     'store/indexes',
@@ -132,7 +133,6 @@ const FOLDERS: Readonly<Record<string, readonly string[]>> = {
     'store/entities',
     'store/sweep',
     'transaction',
-    'replica/calls replica/snapshot',
     'replica',
     'features/access features/keys features/operator features/removal features/rollback',
     'features/checks features/space',
@@ -409,9 +409,20 @@ describe.each(Object.entries(FOLDERS))('the folders of %s', (name, ranks) => {
   });
 });
 
+describe('the host', () => {
+  it('leaves the details of a split to the replica', () => {
+    const files = sources.filter(({ layer }) => layer === 'host');
+    expect(
+      files
+        .filter(({ path }) => /\bownership\b[.;}]|{ ownership/.test(readFileSync(path, 'utf8')))
+        .map(getName),
+    ).toEqual([]);
+  });
+});
+
 describe('the interface ReplicaFeature', () => {
   it('has only optional members', () => {
-    const seams = readFileSync(join(getDirectory('state-machine'), 'replica/registry/seams.ts'), 'utf8');
+    const seams = readFileSync(join(getDirectory('state-machine'), 'seams/seams.ts'), 'utf8');
     const [body = ''] = /^export interface ReplicaFeature \{$.*?^\}$/ms.exec(seams) ?? [];
     const members = Array.from(body.matchAll(/^ {2}(?:readonly )?(\w+\??)/gm), ([, name = '']) => name);
     expect(members).toContain('entries?');

@@ -7,7 +7,7 @@
  */
 export { defineService } from '../toolkit/service/index.js';
 export { Application, defineOperations } from '../toolkit/state-machine/index.js';
-// For the built-in collections and their release files: see `state-machine/replica/machines/without-rollback.ts`.
+// For the built-in collections and their release files: see `state-machine/machines/without-rollback.ts`.
 export { dependOnKey, invalidateKey } from '../toolkit/state-machine/index.js';
 // For the rate limit of the built-in collections, which tells callers apart as a node does its visitors.
 export { getNetwork } from '../toolkit/rpc/visitors/network.js';

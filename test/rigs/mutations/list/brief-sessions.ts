@@ -55,7 +55,7 @@ export const BRIEF_SESSIONS: readonly Mutation[] = [
     name: 'brief: a sealed session runs further commands',
     test: `${TESTS}/sessions.test.ts`,
     focus: 'pages',
-    file: `${TOOLKIT}/state-machine/replica/sessions/sessions.ts`,
+    file: `${TOOLKIT}/state-machine/sessions/sessions.ts`,
     find: 'if (this.#sealed.has(session.id)) throw createLeaseError();',
     replace: '',
   },
@@ -84,7 +84,7 @@ export const BRIEF_SESSIONS: readonly Mutation[] = [
   {
     name: 'brief: a group opens one before it has switched its semantics',
     test: `${TESTS}/sessions.test.ts`,
-    file: `${TOOLKIT}/host/services/lease-checks.ts`,
+    file: `${TOOLKIT}/state-machine/lease-checks.ts`,
     find: 'if (!replica.semantics.sessions.mayBeBrief) return false;',
     replace: '',
   },

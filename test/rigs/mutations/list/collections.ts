@@ -86,7 +86,7 @@ export const COLLECTIONS: readonly Mutation[] = [
   {
     name: 'versions: a migration drops the result of migrate()',
     focus: 'migrations',
-    file: 'packages/decoraft/src/toolkit/state-machine/replica/machines/migration.ts',
+    file: 'packages/decoraft/src/toolkit/state-machine/machines/migration.ts',
     find: 'result = runInContext(context, () => runUserCode(() => self.migrate!(old)));',
     replace: 'result = {};',
   },

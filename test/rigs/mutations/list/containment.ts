@@ -112,7 +112,7 @@ export const CONTAINMENT: readonly Mutation[] = [
   },
   {
     name: 'a snapshot lacks the calls whose verdicts follow it',
-    file: `${STATE_MACHINE}/replica/execution/user-calls.ts`,
+    file: `${STATE_MACHINE}/supervision/user-calls.ts`,
     find: '(this.#failed = failed)',
     replace: '(this.#failed = [])',
     test,

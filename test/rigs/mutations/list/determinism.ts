@@ -18,18 +18,18 @@ export const DETERMINISM: readonly Mutation[] = [
   {
     name: 'the fingerprint is ignored',
     test: 'test/toolkit/state-machine/upgrades/releases.test.ts',
-    file: 'packages/decoraft/src/toolkit/state-machine/replica/machines/mismatches.ts',
+    file: 'packages/decoraft/src/toolkit/state-machine/machines/mismatches.ts',
     find: ' && findChangedParts(code?.fingerprint, own.code?.fingerprint).length === 0;',
     replace: ';',
   },
   {
     name: 'old entries run through the newest release',
     focus: 'releases',
-    file: 'packages/decoraft/src/toolkit/state-machine/replica/machines/versioned-machine.ts',
+    file: 'packages/decoraft/src/toolkit/state-machine/machines/versioned-machine.ts',
     find: 'recorded && this.#findClass(recorded.id, recorded.release);',
     replace: 'this.newest.instance.constructor;',
     also: {
-      file: 'packages/decoraft/src/toolkit/state-machine/replica/machines/mismatches.ts',
+      file: 'packages/decoraft/src/toolkit/state-machine/machines/mismatches.ts',
       find: ' && findChangedParts(code?.fingerprint, own.code?.fingerprint).length === 0;',
       replace: ';',
     },
@@ -77,8 +77,8 @@ export const DETERMINISM: readonly Mutation[] = [
     point: 'C46',
     focus: 'snapshots',
     file: 'packages/decoraft/src/toolkit/state-machine/replica/replica-core.ts',
-    find: '    this.#applied = index;\n    this.#started = undefined;\n',
-    replace: '    this.#applied = Math.max(0, index - 1);\n    this.#started = undefined;\n',
+    find: '    this.applied = snapshot.index;\n    this.started = undefined;\n',
+    replace: '    this.applied = Math.max(0, snapshot.index - 1);\n    this.started = undefined;\n',
   },
   {
     name: 'a release uses the time zone of its process',

@@ -140,7 +140,7 @@ export const DUMPS: readonly Mutation[] = [
   },
   {
     name: 'import: a new timer gets an ID that the data may store',
-    file: `${SOURCE}/toolkit/state-machine/replica/timers/timers.ts`,
+    file: `${SOURCE}/toolkit/state-machine/timers/timers.ts`,
     find: 'TIMER_IDS_PER_MS = 1_000',
     replace: 'TIMER_IDS_PER_MS = 0',
     test: IMPORT_DUMP,
@@ -244,7 +244,7 @@ export const DUMPS: readonly Mutation[] = [
   },
   {
     name: 'import: overdue timers overtake the messages',
-    file: `${SOURCE}/toolkit/state-machine/replica/messages/messages.ts`,
+    file: `${SOURCE}/toolkit/state-machine/messages/messages.ts`,
     find: 'heldTimers.has(machine)',
     replace: 'heldTimers.size < 0',
     test: MOVE,
@@ -260,7 +260,7 @@ export const DUMPS: readonly Mutation[] = [
   },
   {
     name: 'a restored group keeps the offset of its indexes',
-    file: `${SOURCE}/toolkit/state-machine/replica/common/index-offset.ts`,
+    file: `${SOURCE}/toolkit/state-machine/replica/index-offset.ts`,
     find: 'start.shown >= index',
     replace: 'start.shown >= 0',
     test: MOVE,

@@ -236,7 +236,7 @@ export const INDEXES: readonly Mutation[] = [
   {
     name: 'indexes: a live page skips the access rule of its index',
     test: 'test/toolkit/state-machine/indexes/parts.test.ts',
-    file: 'packages/decoraft/src/toolkit/state-machine/replica/calls/run-query.ts',
+    file: 'packages/decoraft/src/toolkit/state-machine/replica/run-query.ts',
     find: 'bound.read(args), principal)',
     replace: 'bound.read(args), undefined)',
   },

@@ -82,7 +82,7 @@ export const NESTED_CALLS: readonly Mutation[] = [
   {
     name: 'nested calls: users share a join that has passed an access rule',
     test: LIVE,
-    file: `${MACHINE}/replica/live/live-run.ts`,
+    file: `${MACHINE}/live/live-run.ts`,
     find: 'checks.add(step);',
     replace: '',
   },
@@ -111,7 +111,7 @@ export const NESTED_CALLS: readonly Mutation[] = [
   {
     name: 'nested calls: a timer misses the end of a build',
     test: BUILDS,
-    file: `${MACHINE}/replica/replica-core.ts`,
+    file: `${MACHINE}/replica/due-work.ts`,
     find: 'if (mayHaveSwitched)',
     replace: 'if (false)',
   },

@@ -9,7 +9,7 @@ export const ROLLBACKS: readonly Mutation[] = [
   {
     name: 'after a rollback, the newer class resets its new field',
     test,
-    file: `${SOURCE}/replica/machines/versioned-machine.ts`,
+    file: `${SOURCE}/machines/versioned-machine.ts`,
     find: '(field) => ignoredFields.includes(field)',
     replace: '() => false',
   },
@@ -38,7 +38,7 @@ export const ROLLBACKS: readonly Mutation[] = [
   {
     name: 'after a rollback, the group returns to the bad release',
     test,
-    file: `${SOURCE}/replica/machines/machine-versions.ts`,
+    file: `${SOURCE}/machines/machine-versions.ts`,
     find: 'id === code?.id && release === code.release',
     replace: 'false',
   },

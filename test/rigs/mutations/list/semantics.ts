@@ -14,7 +14,7 @@ export const SEMANTICS: readonly Mutation[] = [
   {
     name: 'semantics: a switch keeps the old rules',
     test,
-    file: `${SOURCES}/replica/machines/machine-versions.ts`,
+    file: `${SOURCES}/machines/machine-versions.ts`,
     find: 'getSemantics(this.semanticsVersion ?? FIRST_SEMANTICS.version)',
     replace: 'getSemantics(FIRST_SEMANTICS.version)',
   },

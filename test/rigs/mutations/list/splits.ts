@@ -95,8 +95,8 @@ export const SPLITS: readonly Mutation[] = [
     test: 'test/features/split/subscribe.test.ts',
     point: 'C41',
     focus: 'subscribers',
-    file: 'packages/decoraft/src/toolkit/state-machine/replica/replica-core.ts',
-    find: '        this.features.ownership.assertHolds(event.machine.id, key);\n',
+    file: 'packages/decoraft/src/toolkit/state-machine/replica/proposals.ts',
+    find: '      state.features.ownership.assertHolds(event.machine.id, key);\n',
     replace: '',
   },
   {
@@ -121,8 +121,8 @@ export const SPLITS: readonly Mutation[] = [
     test: 'test/features/split/clients.slow.test.ts',
     point: 'C40',
     focus: 'splits',
-    file: 'packages/decoraft/src/toolkit/state-machine/replica/replica-core.ts',
-    find: '      for (const feature of this.features.all) feature.sessionRemoved?.(session.id);\n',
+    file: 'packages/decoraft/src/toolkit/state-machine/replica/due-work.ts',
+    find: '    for (const feature of state.features.all) feature.sessionRemoved?.(session.id);\n',
     replace: '',
   },
   {
@@ -156,10 +156,10 @@ export const SPLITS: readonly Mutation[] = [
     name: 'a child removes an ended session before its entities have arrived',
     test: 'test/features/split/attacks.test.ts',
     title: 'calls sessionEnded of a moved entity',
-    file: 'packages/decoraft/src/toolkit/state-machine/replica/replica-core.ts',
-    find: 'if (!this.features.ownership.isReady) return;',
+    file: 'packages/decoraft/src/toolkit/state-machine/replica/due-work.ts',
+    find: 'if (!state.features.ownership.isReady) return;',
     replace:
-      'if (!this.features.ownership.isReady) return this.sessions.restore([...this.sessions.alive()]);',
+      'if (!state.features.ownership.isReady) return state.sessions.restore([...state.sessions.alive()]);',
   },
   {
     name: 'a child expires the sessions that send it no heartbeats',

@@ -342,7 +342,7 @@ export const TABLES: readonly Mutation[] = [
   },
   {
     name: 'values: an initial state may change when it is copied',
-    file: 'packages/decoraft/src/toolkit/state-machine/replica/machines/registration.ts',
+    file: 'packages/decoraft/src/toolkit/state-machine/machines/registration.ts',
     find: 'assertCopiesAlike(getFields(named), name);',
     replace: '',
     test: 'packages/decoraft/test/toolkit/state-machine/machine-state.test.ts',

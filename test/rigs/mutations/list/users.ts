@@ -35,14 +35,14 @@ export const USERS: readonly Mutation[] = [
   {
     name: 'events: an admission covers a token with other roles',
     test: 'test/toolkit/state-machine/access/delivery.test.ts',
-    file: 'packages/decoraft/src/toolkit/state-machine/replica/calls/call-checker.ts',
+    file: 'packages/decoraft/src/toolkit/state-machine/replica/call-checker.ts',
     find: 'areEqualPrincipals(admitted, caller)',
     replace: 'areEqualPrincipals(caller, caller)',
   },
   {
     name: 'a nearly full node turns the message of a user into a dead letter',
     test: 'test/toolkit/state-machine/space/users.test.ts',
-    file: 'packages/decoraft/src/toolkit/state-machine/replica/messages/group-ledger.ts',
+    file: 'packages/decoraft/src/toolkit/state-machine/messages/group-ledger.ts',
     find: '{ ...need, room: null }',
     replace: 'need',
   },
@@ -56,7 +56,7 @@ export const USERS: readonly Mutation[] = [
   {
     name: 'a low limit on messages stops the run of a user',
     test: 'test/toolkit/state-machine/space/users.test.ts',
-    file: 'packages/decoraft/src/toolkit/state-machine/replica/messages/group-ledger.ts',
+    file: 'packages/decoraft/src/toolkit/state-machine/messages/group-ledger.ts',
     find: 'return mustFinish ?',
     replace: 'return false ?',
   },
@@ -78,7 +78,7 @@ export const USERS: readonly Mutation[] = [
     name: 'debts: the messages of other users overtake a waiting one',
     focus: 'crowded',
     test: 'test/toolkit/state-machine/messages/room.test.ts',
-    file: 'packages/decoraft/src/toolkit/state-machine/replica/messages/mailboxes.ts',
+    file: 'packages/decoraft/src/toolkit/state-machine/messages/mailboxes.ts',
     find: 'getSenderName(address, message.sender)',
     replace: 'getSenderName(address, message.sender + message.principal?.id)',
   },
@@ -99,7 +99,7 @@ export const USERS: readonly Mutation[] = [
   {
     name: 'debts: other parts ignore them',
     test: 'test/toolkit/rpc/security/backlogs.test.ts',
-    file: 'packages/decoraft/src/toolkit/state-machine/replica/messages/group-ledger.ts',
+    file: 'packages/decoraft/src/toolkit/state-machine/messages/group-ledger.ts',
     find: 'return remote > toAllowance(need)',
     replace: 'return remote < 0',
   },
@@ -310,7 +310,7 @@ export const USERS: readonly Mutation[] = [
   {
     name: 'two parts that are full for a user wait for each other',
     test: 'test/toolkit/rpc/security/backlogs.test.ts',
-    file: 'packages/decoraft/src/toolkit/state-machine/replica/messages/group-ledger.ts',
+    file: 'packages/decoraft/src/toolkit/state-machine/messages/group-ledger.ts',
     find: 'if (claim.isReplacement) return undefined;',
     replace: '',
   },
@@ -331,7 +331,7 @@ export const USERS: readonly Mutation[] = [
   {
     name: 'users share a live result that depends on the caller',
     test,
-    file: 'packages/decoraft/src/toolkit/state-machine/replica/live/live-run.ts',
+    file: 'packages/decoraft/src/toolkit/state-machine/live/live-run.ts',
     find: 'this.#recording!.memo.hasReadCaller = true;',
     replace: '',
   },
@@ -394,7 +394,7 @@ export const USERS: readonly Mutation[] = [
   {
     name: 'quotas: a refusal causes no warning',
     test: 'test/toolkit/rpc/limits/default-quotas.slow.test.ts',
-    file: 'packages/decoraft/src/toolkit/state-machine/replica/messages/group-ledger.ts',
+    file: 'packages/decoraft/src/toolkit/state-machine/messages/group-ledger.ts',
     find: 'this.#updateWarning(need, claim, excess !== undefined);',
     replace: '',
   },
@@ -415,14 +415,14 @@ export const USERS: readonly Mutation[] = [
   {
     name: 'visitors: they receive the live results of users',
     test: 'test/toolkit/rpc/visitors/access.test.ts',
-    file: 'packages/decoraft/src/toolkit/state-machine/replica/live/viewpoint.ts',
+    file: 'packages/decoraft/src/toolkit/state-machine/live/viewpoint.ts',
     find: "'visitors' : 'users'",
     replace: "'users' : 'users'",
   },
   {
     name: 'visitors: a new release opens the code of the old one',
     test: 'test/toolkit/rpc/visitors/access.test.ts',
-    file: 'packages/decoraft/src/toolkit/state-machine/replica/calls/call-checker.ts',
+    file: 'packages/decoraft/src/toolkit/state-machine/replica/call-checker.ts',
     find: ' && !isPublic(own.roles.get(id))',
     replace: '',
   },

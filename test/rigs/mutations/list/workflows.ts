@@ -29,14 +29,14 @@ export const WORKFLOWS: readonly Mutation[] = [
   {
     name: 'workflows: a run continues on the newest release',
     focus: 'pins',
-    file: `${SOURCES}/toolkit/state-machine/replica/registry/pinned-code.ts`,
+    file: `${SOURCES}/toolkit/state-machine/registry/pinned-code.ts`,
     find: 'machine.findCode(part, pin)',
     replace: 'machine.active.instance.constructor',
   },
   {
     name: 'workflows: a message loses its reply on the way to another group',
     focus: 'replies',
-    file: `${SOURCES}/toolkit/state-machine/replica/messages/message.ts`,
+    file: `${SOURCES}/toolkit/state-machine/messages/message.ts`,
     find: '? { ...readCall(reader),',
     replace: '? void { ...readCall(reader),',
   },

@@ -8,13 +8,13 @@ import {
 } from '../../toolkit/protocol/index.js';
 import { hashString } from '../../toolkit/rows/index.js';
 import type { Replica } from '../../toolkit/state-machine/index.js';
-import { callHook } from '../../toolkit/state-machine/replica/registry/operation.js';
-import type { CommandMethod } from '../../toolkit/state-machine/replica/execution/command-method.js';
-import { toErrorOutcome } from '../../toolkit/state-machine/replica/common/entry-result.js';
-import type { RegisteredMachine } from '../../toolkit/state-machine/replica/machines/registration.js';
-import type { PausableWork } from '../../toolkit/state-machine/replica/common/pausable.js';
-import type { ReplicaFeature } from '../../toolkit/state-machine/replica/registry/seams.js';
-import { createSection } from '../../toolkit/state-machine/replica/common/sections.js';
+import { callHook } from '../../toolkit/state-machine/instances/operation.js';
+import type { CommandMethod } from '../../toolkit/state-machine/instances/command-method.js';
+import { toErrorOutcome } from '../../toolkit/state-machine/entry/entry-result.js';
+import type { RegisteredMachine } from '../../toolkit/state-machine/machines/registration.js';
+import type { PausableWork } from '../../toolkit/state-machine/entry/pausable.js';
+import type { ReplicaFeature } from '../../toolkit/state-machine/seams/seams.js';
+import { createSection } from '../../toolkit/state-machine/sections/sections.js';
 import { findStore } from './search.js';
 
 /** Not the operator, whose rights would pass to runs with arguments that the erased user has chosen. */

@@ -14,7 +14,7 @@ import {
 import { type OperatorRequest, OperatorService, ServerGroups } from '../../toolkit/server/index.js';
 import { rpc } from '../../toolkit/service/index.js';
 import type { Replica } from '../../toolkit/state-machine/index.js';
-import { isDerived } from '../../toolkit/state-machine/replica/registry/derived.js';
+import { isDerived } from '../../toolkit/state-machine/registry/derived.js';
 import { GroupBackup } from '../backup/index.js';
 import { findTable } from '../placement/index.js';
 import { Split } from '../split/index.js';
@@ -96,7 +96,7 @@ export class ErasureService extends OperatorService {
       singleMachines: singles.map(({ name }) => name),
       namedSubscriptions: replica.features.named.all.map(({ name }) => name),
       otherHistories: request.group.findPart(GroupBackup)?.otherHistories ?? [],
-      children: replica.features.ownership.children.map(({ group }) => group),
+      children: replica.childGroups,
       isSplitting: (copy ?? purge) !== undefined,
       lastQueued: lastNumber,
       firstQueued: Math.min(...links.map(({ outgoing }) => outgoing[0]?.number ?? Infinity)),
@@ -193,7 +193,7 @@ export class ErasureService extends OperatorService {
 async function readReplica({ leader }: OperatorRequest): Promise<Replica> {
   await leader.reads.linearize();
   await leader.snapshots.whenRestored();
-  leader.replica.features.ownership.assertReady();
+  leader.replica.assertReady();
   return leader.replica;
 }
 

@@ -1,8 +1,8 @@
 /** Reads the data that an erasure would remove, as JSON. Runs outside of the log. */
 import { isSecret, maskEncodedSecrets, SECRET_MASK } from '../../toolkit/base/index.js';
 import { type EntityAddress, toJson, toRevealedJson } from '../../toolkit/protocol/index.js';
-import type { Letter } from '../../toolkit/state-machine/replica/messages/message.js';
-import { formatCommand } from '../../toolkit/state-machine/replica/messages/selection.js';
+import type { Letter } from '../../toolkit/state-machine/messages/message.js';
+import { formatCommand } from '../../toolkit/state-machine/messages/selection.js';
 import { decodeState } from '../../toolkit/state-machine/fields/decoder.js';
 import { encodeState } from '../../toolkit/state-machine/fields/encoder.js';
 import { copyGraph } from '../../toolkit/state-machine/fields/object-graph.js';

@@ -16,21 +16,22 @@ import {
   canonicalEncode,
 } from '../../toolkit/protocol/index.js';
 import { hashString } from '../../toolkit/rows/index.js';
-import type { Timer } from '../../toolkit/state-machine/replica/timers/timers.js';
-import type { PausableWork } from '../../toolkit/state-machine/replica/common/pausable.js';
+import type { Timer } from '../../toolkit/state-machine/timers/timers.js';
+import { removeLetters } from '../../toolkit/state-machine/messages/interventions.js';
+import type { PausableWork } from '../../toolkit/state-machine/entry/pausable.js';
 import type {
   EntryHandlers,
   ErasedData,
   ReplicaFeature,
   StoredRun,
-} from '../../toolkit/state-machine/replica/registry/seams.js';
-import { countReplyBytes } from '../../toolkit/state-machine/replica/sessions/sessions.js';
+} from '../../toolkit/state-machine/seams/seams.js';
+import { countReplyBytes } from '../../toolkit/state-machine/sessions/sessions.js';
 import {
   decodeSectionHead,
   type Section,
   type SectionData,
-} from '../../toolkit/state-machine/replica/common/sections.js';
-import { findDeclaredOwner } from '../../toolkit/state-machine/replica/timers/attribution.js';
+} from '../../toolkit/state-machine/sections/sections.js';
+import { findDeclaredOwner } from '../../toolkit/state-machine/timers/attribution.js';
 import { removeWriters } from '../../toolkit/state-machine/store/entities/meter.js';
 import { decodeRecord, encodeRecord } from '../../toolkit/state-machine/store/entities/record.js';
 import { MAX_TRIVIAL_RESULT_BYTES } from '../../toolkit/state-machine/features/keys/idempotency-keys.js';
@@ -255,7 +256,7 @@ export class Erasures implements ReplicaFeature, ErasedData {
   #eraseLetters(matcher: Matcher): void {
     const { messages } = this.#replica;
     const { isErased } = createLetterFilters(this.#replica, matcher);
-    for (const { message } of messages.remove(isErased)) {
+    for (const { message } of removeLetters(this.#replica, isErased)) {
       const { principal, reply } = message;
       const owner = principal?.owner;
       // The runs of an erased principal follow at a later entry, and must not begin their undos before that.

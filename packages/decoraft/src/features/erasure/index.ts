@@ -6,7 +6,7 @@
  * page. Each entry only names a few of its results.
  *
  * 1. `search.ts` decides what belongs to a principal, and finds the traces of an entity in other places. Data that
- *    a principal has only caused is shared: see `replica/timers/attribution.ts`.
+ *    a principal has only caused is shared: see `timers/attribution.ts`.
  * 2. `export.ts` reads that data as JSON.
  * 3. `feature.ts` applies an entry, after `cleanup.ts` has called the entities. `memory.ts` remembers the entry by
  *    hashes, for imports, repairs and restores.

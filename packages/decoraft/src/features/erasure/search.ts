@@ -7,13 +7,13 @@ import {
   isWorkflow,
   type MachineId,
 } from '../../toolkit/protocol/index.js';
-import { findDeclaredOwner } from '../../toolkit/state-machine/replica/timers/attribution.js';
-import { parseEventParameters } from '../../toolkit/state-machine/replica/events/event-keys.js';
-import type { PublishedEvent } from '../../toolkit/state-machine/replica/events/topic.js';
-import { getFirstName } from '../../toolkit/state-machine/replica/machines/machine-versions.js';
-import type { Address, Message } from '../../toolkit/state-machine/replica/common/delivery.js';
-import type { Letter } from '../../toolkit/state-machine/replica/messages/message.js';
-import { formatCommand } from '../../toolkit/state-machine/replica/messages/selection.js';
+import { findDeclaredOwner } from '../../toolkit/state-machine/timers/attribution.js';
+import { parseEventParameters } from '../../toolkit/state-machine/events/event-keys.js';
+import type { PublishedEvent } from '../../toolkit/state-machine/events/topic.js';
+import { getFirstName } from '../../toolkit/state-machine/machines/machine-versions.js';
+import type { Address, Message } from '../../toolkit/state-machine/entry/delivery.js';
+import type { Letter } from '../../toolkit/state-machine/messages/message.js';
+import { formatCommand } from '../../toolkit/state-machine/messages/selection.js';
 import { GARBAGE, toOwner } from '../../toolkit/state-machine/store/keys.js';
 import { getAccess } from '../../toolkit/state-machine/features/access/declaration.js';
 import type { Replica } from '../../toolkit/state-machine/index.js';

@@ -18,16 +18,12 @@ import {
 import { cmd, sub } from '../../toolkit/state-machine/api/decorators.js';
 import { event } from '../../toolkit/state-machine/api/event.js';
 import { StateMachine } from '../../toolkit/state-machine/api/machine.js';
-import { decodeCall } from '../../toolkit/state-machine/replica/machines/decode-call.js';
-import type { BoundOperation } from '../../toolkit/state-machine/replica/registry/operation.js';
-import { toErrorOutcome } from '../../toolkit/state-machine/replica/common/entry-result.js';
+import { decodeCall } from '../../toolkit/state-machine/machines/decode-call.js';
+import type { BoundOperation } from '../../toolkit/state-machine/instances/operation.js';
+import { toErrorOutcome } from '../../toolkit/state-machine/entry/entry-result.js';
 import type { ReplicaCore } from '../../toolkit/state-machine/replica/replica-core.js';
-import type {
-  CheckContext,
-  FirstUse,
-  SystemCalls,
-} from '../../toolkit/state-machine/replica/registry/seams.js';
-import { defineOperations } from '../../toolkit/state-machine/replica/machines/definition.js';
+import type { CheckContext, FirstUse, SystemCalls } from '../../toolkit/state-machine/seams/seams.js';
+import { defineOperations } from '../../toolkit/state-machine/machines/definition.js';
 
 /** Declares the operations and their roles. Has no state. */
 export class SubscriptionsMachine extends StateMachine {

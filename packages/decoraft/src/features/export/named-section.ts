@@ -4,12 +4,12 @@
  */
 import { ByteReader, ByteWriter } from '../../toolkit/base/index.js';
 import { canonicalEncode, type SessionId, type SubscriptionId } from '../../toolkit/protocol/index.js';
-import type { EventSnapshot } from '../../toolkit/state-machine/replica/events/topic.js';
+import type { EventSnapshot } from '../../toolkit/state-machine/events/topic.js';
 import {
   assertUncorrupted,
   decodeSectionHead,
   type Section,
-} from '../../toolkit/state-machine/replica/common/sections.js';
+} from '../../toolkit/state-machine/sections/sections.js';
 import { PIECE_BYTES } from '../../toolkit/state-machine/fields/state-source.js';
 import { NamedTopic } from './named-topic.js';
 

@@ -28,28 +28,24 @@ import {
   type WhenFull,
 } from '../../toolkit/protocol/index.js';
 import type { Topic } from '../../toolkit/state-machine/index.js';
-import type { DeliveryNotice } from '../../toolkit/state-machine/replica/common/entry-result.js';
+import type { DeliveryNotice } from '../../toolkit/state-machine/entry/entry-result.js';
 import {
   eventPrefix,
   getEventPrefix,
   parseEventPrefix,
-} from '../../toolkit/state-machine/replica/events/event-keys.js';
-import type {
-  EventSink,
-  NewEvent,
-  SinkTopics,
-} from '../../toolkit/state-machine/replica/events/event-sink.js';
-import type { PublishedEvent } from '../../toolkit/state-machine/replica/events/topic.js';
-import type { ActivatedOperations } from '../../toolkit/state-machine/replica/machines/machine-versions.js';
-import type { RegisteredMachine } from '../../toolkit/state-machine/replica/machines/registration.js';
+} from '../../toolkit/state-machine/events/event-keys.js';
+import type { EventSink, NewEvent, SinkTopics } from '../../toolkit/state-machine/events/event-sink.js';
+import type { PublishedEvent } from '../../toolkit/state-machine/events/topic.js';
+import type { ActivatedOperations } from '../../toolkit/state-machine/machines/machine-versions.js';
+import type { RegisteredMachine } from '../../toolkit/state-machine/machines/registration.js';
 import type { ReplicaCore } from '../../toolkit/state-machine/replica/replica-core.js';
 import type {
   GroupTable,
   NamedTopics,
   ReplicaFeature,
   SystemCalls,
-} from '../../toolkit/state-machine/replica/registry/seams.js';
-import { ShortageError } from '../../toolkit/state-machine/replica/common/shortage.js';
+} from '../../toolkit/state-machine/seams/seams.js';
+import { ShortageError } from '../../toolkit/state-machine/entry/shortage.js';
 import { NamedCalls, SubscriptionsMachine } from './named-calls.js';
 import { createNamedSection } from './named-section.js';
 import { createNamedTable } from './named-table.js';

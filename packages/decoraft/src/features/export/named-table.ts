@@ -19,8 +19,8 @@ import { findActivated } from '../../toolkit/state-machine/features/operator/int
 import {
   type ActivatedOperations,
   getFirstName,
-} from '../../toolkit/state-machine/replica/machines/machine-versions.js';
-import type { GroupTable } from '../../toolkit/state-machine/replica/registry/seams.js';
+} from '../../toolkit/state-machine/machines/machine-versions.js';
+import type { GroupTable } from '../../toolkit/state-machine/seams/seams.js';
 import type { ReplicaCore } from '../../toolkit/state-machine/replica/replica-core.js';
 import { NamedTopic, readPosition } from './named-topic.js';
 

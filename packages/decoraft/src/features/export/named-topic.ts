@@ -14,12 +14,8 @@ import {
   type WhenFull,
 } from '../../toolkit/protocol/index.js';
 import { decodeValue } from '../../toolkit/rpc/index.js';
-import { subscriptionKey } from '../../toolkit/state-machine/replica/events/event-keys.js';
-import {
-  type PublishedEvent,
-  type Subscription,
-  Topic,
-} from '../../toolkit/state-machine/replica/events/topic.js';
+import { subscriptionKey } from '../../toolkit/state-machine/events/event-keys.js';
+import { type PublishedEvent, type Subscription, Topic } from '../../toolkit/state-machine/events/topic.js';
 
 export type PendingLimits = Pick<GroupLimits, 'pendingEventBytes' | 'pendingEvents'>;
 

@@ -67,7 +67,7 @@ export class PauseService extends OperatorService {
 }
 
 function propose(request: OperatorRequest, proposal: PauseProposal): Promise<readonly string[]> {
-  request.leader.replica.features.ownership.assertRoot('pause or resume machines');
+  request.leader.replica.assertRoot('pause or resume machines');
   request.audit(
     `an operator requests to ${proposal.isPaused ? 'pause' : 'resume'} ${proposal.machine ?? 'all machines'}`,
   );

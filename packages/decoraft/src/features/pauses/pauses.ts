@@ -8,14 +8,10 @@ import {
   PAUSES_TABLE,
 } from '../../toolkit/protocol/index.js';
 import { findActivated } from '../../toolkit/state-machine/features/operator/intervention.js';
-import { createSection } from '../../toolkit/state-machine/replica/common/sections.js';
+import { createSection } from '../../toolkit/state-machine/sections/sections.js';
 import type { ReplicaCore } from '../../toolkit/state-machine/replica/replica-core.js';
-import type {
-  EntryHandlers,
-  GroupTable,
-  ReplicaFeature,
-} from '../../toolkit/state-machine/replica/registry/seams.js';
-import type { ReplicaSnapshotHeader } from '../../toolkit/state-machine/replica/snapshot/replica-snapshot.js';
+import type { EntryHandlers, GroupTable, ReplicaFeature } from '../../toolkit/state-machine/seams/seams.js';
+import type { ReplicaSnapshotHeader } from '../../toolkit/state-machine/snapshot/replica-snapshot.js';
 
 const SECTION = 'pauses.state';
 /**

@@ -25,12 +25,12 @@ import {
   type MachineId,
   type Outcome,
 } from '../../toolkit/protocol/index.js';
-import { decodeCall } from '../../toolkit/state-machine/replica/machines/decode-call.js';
-import type { CommandPosition } from '../../toolkit/state-machine/replica/common/position.js';
-import { getDefinition } from '../../toolkit/state-machine/replica/machines/definition.js';
-import { getApplication } from '../../toolkit/state-machine/replica/machines/machine-versions.js';
-import type { RegisteredMachine } from '../../toolkit/state-machine/replica/machines/registration.js';
-import type { Address } from '../../toolkit/state-machine/replica/common/delivery.js';
+import { decodeCall } from '../../toolkit/state-machine/machines/decode-call.js';
+import type { CommandPosition } from '../../toolkit/state-machine/entry/position.js';
+import { getDefinition } from '../../toolkit/state-machine/machines/definition.js';
+import { getApplication } from '../../toolkit/state-machine/machines/machine-versions.js';
+import type { RegisteredMachine } from '../../toolkit/state-machine/machines/registration.js';
+import type { Address } from '../../toolkit/state-machine/entry/delivery.js';
 import type { EntityTimer } from '../../toolkit/state-machine/store/entities/record.js';
 import { findChangedFields, findRemedy, type Remedy } from './difference.js';
 import {

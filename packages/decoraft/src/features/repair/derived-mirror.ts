@@ -3,8 +3,8 @@
  * changes or repairs them, but its rules and commands read them.
  */
 import type { MachineId } from '../../toolkit/protocol/index.js';
-import type { Address } from '../../toolkit/state-machine/replica/common/delivery.js';
-import { hasDerivedEntities, isDerived } from '../../toolkit/state-machine/replica/registry/derived.js';
+import type { Address } from '../../toolkit/state-machine/entry/delivery.js';
+import { hasDerivedEntities, isDerived } from '../../toolkit/state-machine/registry/derived.js';
 import type { EntityReplica } from './image.js';
 import type { Shadow } from './shadow.js';
 

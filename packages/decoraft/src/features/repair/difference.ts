@@ -1,8 +1,8 @@
 /** Compares two images of a key, and creates the repair that leads from the first to the second. */
 import { areEqualBytes, keyToBytes, NO_BYTES } from '../../toolkit/base/index.js';
 import { encodeProposal } from '../../toolkit/protocol/index.js';
-import { listFields } from '../../toolkit/state-machine/replica/machines/machine-versions.js';
-import type { RegisteredMachine } from '../../toolkit/state-machine/replica/machines/registration.js';
+import { listFields } from '../../toolkit/state-machine/machines/machine-versions.js';
+import type { RegisteredMachine } from '../../toolkit/state-machine/machines/registration.js';
 import { decodeState } from '../../toolkit/state-machine/fields/decoder.js';
 import { encodeState } from '../../toolkit/state-machine/fields/encoder.js';
 import { encodeRecord, type EntityHeader } from '../../toolkit/state-machine/store/entities/record.js';

@@ -1,11 +1,11 @@
 import { DecoraftError, type OrderedKey } from '../../toolkit/base/index.js';
 import { checkFields, isWorkflow, type TimerId } from '../../toolkit/protocol/index.js';
-import { hasDerivedEntities, isDerived } from '../../toolkit/state-machine/replica/registry/derived.js';
-import type { RegisteredMachine } from '../../toolkit/state-machine/replica/machines/registration.js';
-import type { EntryHandlers, ReplicaFeature } from '../../toolkit/state-machine/replica/registry/seams.js';
+import { hasDerivedEntities, isDerived } from '../../toolkit/state-machine/registry/derived.js';
+import type { RegisteredMachine } from '../../toolkit/state-machine/machines/registration.js';
+import type { EntryHandlers, ReplicaFeature } from '../../toolkit/state-machine/seams/seams.js';
 import { RowChanges } from '../../toolkit/state-machine/store/row-changes.js';
-import type { PausableWork } from '../../toolkit/state-machine/replica/common/pausable.js';
-import { type Entries, NO_ENTRIES } from '../../toolkit/state-machine/replica/common/stored-entries.js';
+import type { PausableWork } from '../../toolkit/state-machine/entry/pausable.js';
+import { type Entries, NO_ENTRIES } from '../../toolkit/state-machine/store/stored-entries.js';
 import { decodeState } from '../../toolkit/state-machine/fields/decoder.js';
 import type { EntityStore } from '../../toolkit/state-machine/store/entities/entity-store.js';
 import {

@@ -15,8 +15,8 @@ import type { AnyTable } from '../../toolkit/state-machine/api/table.js';
 import {
   type ActivatedOperations,
   listFields,
-} from '../../toolkit/state-machine/replica/machines/machine-versions.js';
-import type { Address } from '../../toolkit/state-machine/replica/common/delivery.js';
+} from '../../toolkit/state-machine/machines/machine-versions.js';
+import type { Address } from '../../toolkit/state-machine/entry/delivery.js';
 import type { ReplicaCore } from '../../toolkit/state-machine/replica/replica-core.js';
 import { encodeState } from '../../toolkit/state-machine/fields/encoder.js';
 import { encodeMachineState } from '../../toolkit/state-machine/fields/machine-state.js';

@@ -16,19 +16,13 @@ import {
 import { entities, isEntities } from '../../toolkit/state-machine/api/entities.js';
 import type { StateMachine } from '../../toolkit/state-machine/api/machine.js';
 import { copyFormerNames } from '../../toolkit/state-machine/api/renamed.js';
-import type { CommandPosition } from '../../toolkit/state-machine/replica/common/position.js';
-import { toErrorOutcome } from '../../toolkit/state-machine/replica/common/entry-result.js';
-import {
-  constructAsRecorded,
-  getArguments,
-} from '../../toolkit/state-machine/replica/machines/definition.js';
-import {
-  getApplication,
-  toDefinition,
-} from '../../toolkit/state-machine/replica/machines/machine-versions.js';
-import type { RegisteredMachine } from '../../toolkit/state-machine/replica/machines/registration.js';
-import { listDeletedFields, migrateState } from '../../toolkit/state-machine/replica/machines/migration.js';
-import type { Address, NewMessage } from '../../toolkit/state-machine/replica/common/delivery.js';
+import type { CommandPosition } from '../../toolkit/state-machine/entry/position.js';
+import { toErrorOutcome } from '../../toolkit/state-machine/entry/entry-result.js';
+import { constructAsRecorded, getArguments } from '../../toolkit/state-machine/machines/definition.js';
+import { getApplication, toDefinition } from '../../toolkit/state-machine/machines/machine-versions.js';
+import type { RegisteredMachine } from '../../toolkit/state-machine/machines/registration.js';
+import { listDeletedFields, migrateState } from '../../toolkit/state-machine/machines/migration.js';
+import type { Address, NewMessage } from '../../toolkit/state-machine/entry/delivery.js';
 import { encodeMachineState, restoreMachineState } from '../../toolkit/state-machine/fields/machine-state.js';
 import type { EntityStore } from '../../toolkit/state-machine/store/entities/entity-store.js';
 import {
@@ -46,7 +40,7 @@ import {
   scanOwner,
 } from './image.js';
 import type { Command } from '../../toolkit/state-machine/transaction/command.js';
-import { type Entries, NO_ENTRIES } from '../../toolkit/state-machine/replica/common/stored-entries.js';
+import { type Entries, NO_ENTRIES } from '../../toolkit/state-machine/store/stored-entries.js';
 
 /** The effects of a command outside of its key, apart from events. */
 export interface Output {

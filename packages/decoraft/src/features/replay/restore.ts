@@ -16,7 +16,7 @@ import {
 } from '../../toolkit/protocol/index.js';
 import { createConfiguration, nodeId, toIndex, toTerm } from '../../toolkit/raft/index.js';
 import { verifySnapshot } from '../../toolkit/state-machine/index.js';
-import type { ReplicaSnapshotHeader } from '../../toolkit/state-machine/replica/snapshot/replica-snapshot.js';
+import type { ReplicaSnapshotHeader } from '../../toolkit/state-machine/snapshot/replica-snapshot.js';
 import { createChildSnapshot } from '../split/index.js';
 import {
   assertDirectoryIsUnused,

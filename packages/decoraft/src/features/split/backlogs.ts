@@ -9,7 +9,7 @@
  * could send them through a nearby entity: a message that only passes itself on is never stopped.
  *
  * A part also reports the debts that arriving messages have caused, so that all parts refuse the user's commands
- * before its messages have to wait: see `replica/execution/debts.ts`.
+ * before its messages have to wait: see `quotas/debts.ts`.
  *
  * For a user at its limit, a part also reports which ranges may continue: see `GroupLedger.getMinRangeHops`.
  *
@@ -18,10 +18,10 @@
  */
 import { getUser, Ledger, type LoggedPrincipal } from '../../toolkit/base/index.js';
 import type { Replica } from '../../toolkit/state-machine/index.js';
-import { DEBT_HOLDINGS, type DebtHolding } from '../../toolkit/state-machine/replica/execution/debts.js';
-import { type Message, weighCall } from '../../toolkit/state-machine/replica/common/delivery.js';
-import type { ReplicaFeature, UserBacklogs } from '../../toolkit/state-machine/replica/registry/seams.js';
-import { createSection } from '../../toolkit/state-machine/replica/common/sections.js';
+import { DEBT_HOLDINGS, type DebtHolding } from '../../toolkit/state-machine/quotas/debts.js';
+import { type Message, weighCall } from '../../toolkit/state-machine/entry/delivery.js';
+import type { ReplicaFeature, UserBacklogs } from '../../toolkit/state-machine/seams/seams.js';
+import { createSection } from '../../toolkit/state-machine/sections/sections.js';
 import type { BacklogItem } from './items.js';
 import type { SplitGroup } from './split-group.js';
 

@@ -1,7 +1,7 @@
 import { ByteReader, concatBytes } from '../../toolkit/base/index.js';
 import { canonicalDecode } from '../../toolkit/protocol/index.js';
-import type { Message } from '../../toolkit/state-machine/replica/common/delivery.js';
-import { readMessage } from '../../toolkit/state-machine/replica/messages/message.js';
+import type { Message } from '../../toolkit/state-machine/entry/delivery.js';
+import { readMessage } from '../../toolkit/state-machine/messages/message.js';
 import { join } from './exchange.js';
 import type { Item } from './items.js';
 import type { NeighbourLink } from './split-state.js';

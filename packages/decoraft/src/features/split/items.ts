@@ -6,7 +6,7 @@ import type {
   SessionId,
   SlotRange,
 } from '../../toolkit/protocol/index.js';
-import type { Removal } from '../../toolkit/state-machine/replica/registry/machine-registry.js';
+import type { Removal } from '../../toolkit/state-machine/registry/machine-registry.js';
 import type { Kept } from '../../toolkit/state-machine/features/keys/idempotency-keys.js';
 import type { PauseOrder } from '../pauses/index.js';
 

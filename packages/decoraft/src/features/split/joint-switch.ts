@@ -16,8 +16,8 @@
  * further freeze.
  */
 import type { Replica } from '../../toolkit/state-machine/index.js';
-import type { ActivatedOperations } from '../../toolkit/state-machine/replica/machines/machine-versions.js';
-import type { StagedRelease } from '../../toolkit/state-machine/replica/machines/staged-releases.js';
+import type { ActivatedOperations } from '../../toolkit/state-machine/machines/machine-versions.js';
+import type { StagedRelease } from '../../toolkit/state-machine/machines/staged-releases.js';
 import type { Freeze, ReadyItem } from './items.js';
 import type { RootState } from './root.js';
 import type { SplitGroup } from './split-group.js';

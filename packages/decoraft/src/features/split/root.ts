@@ -11,17 +11,17 @@ import {
   writePrincipal,
 } from '../../toolkit/protocol/index.js';
 import type { Replica } from '../../toolkit/state-machine/index.js';
-import type { DeliveryNotice } from '../../toolkit/state-machine/replica/common/entry-result.js';
-import { getEventPrefix, parseEventPrefix } from '../../toolkit/state-machine/replica/events/event-keys.js';
-import type { EventSink, NewEvent } from '../../toolkit/state-machine/replica/events/event-sink.js';
+import type { DeliveryNotice } from '../../toolkit/state-machine/entry/entry-result.js';
+import { getEventPrefix, parseEventPrefix } from '../../toolkit/state-machine/events/event-keys.js';
+import type { EventSink, NewEvent } from '../../toolkit/state-machine/events/event-sink.js';
 import {
   type ActivatedOperations,
   indexByNames,
   toActivatedOperations,
-} from '../../toolkit/state-machine/replica/machines/machine-versions.js';
-import type { RegisteredMachine } from '../../toolkit/state-machine/replica/machines/registration.js';
-import type { Session } from '../../toolkit/state-machine/replica/sessions/sessions.js';
-import { ShortageError } from '../../toolkit/state-machine/replica/common/shortage.js';
+} from '../../toolkit/state-machine/machines/machine-versions.js';
+import type { RegisteredMachine } from '../../toolkit/state-machine/machines/registration.js';
+import type { Session } from '../../toolkit/state-machine/sessions/sessions.js';
+import { ShortageError } from '../../toolkit/state-machine/entry/shortage.js';
 import { NamedSubscriptions } from '../export/index.js';
 import { Pauses } from '../pauses/index.js';
 import type { EventItem, Item, RootItem, Round, Settings, SharedSession } from './items.js';

@@ -7,13 +7,13 @@ import {
   decodeSectionHead,
   readSection,
   type Section,
-} from '../../toolkit/state-machine/replica/common/sections.js';
+} from '../../toolkit/state-machine/sections/sections.js';
 import {
   EMPTY_HEAD,
   encodeHead,
   type ReplicaSnapshotHeader,
-} from '../../toolkit/state-machine/replica/snapshot/replica-snapshot.js';
-import { headBytes, snapshotEnd } from '../../toolkit/state-machine/replica/snapshot/snapshot-stream.js';
+} from '../../toolkit/state-machine/snapshot/replica-snapshot.js';
+import { headBytes, snapshotEnd } from '../../toolkit/state-machine/snapshot/snapshot-stream.js';
 import { type Copy, createSplitState, type SplitState } from './split-state.js';
 
 const NAME = 'split.state';

@@ -26,14 +26,11 @@ import {
   SEMANTICS_MACHINE,
 } from '../../toolkit/protocol/index.js';
 import type { Replica } from '../../toolkit/state-machine/index.js';
-import {
-  parseEventParameters,
-  parseEventPrefix,
-} from '../../toolkit/state-machine/replica/events/event-keys.js';
+import { parseEventParameters, parseEventPrefix } from '../../toolkit/state-machine/events/event-keys.js';
 import {
   decodeSubscriptions,
   encodeSubscriptions,
-} from '../../toolkit/state-machine/replica/snapshot/replica-snapshot.js';
+} from '../../toolkit/state-machine/snapshot/replica-snapshot.js';
 import type { EntityStore } from '../../toolkit/state-machine/store/entities/entity-store.js';
 import type { CopyItem } from './items.js';
 import type { MessageRouter } from './messages.js';

@@ -5,7 +5,7 @@
  * counts how much of it each user holds, and {@link findExcess} decides whether a user may have more.
  *
  * Each node counts what ends with its process, such as connections. Each group counts what it replicates:
- * see `state-machine/replica/messages/group-ledger.ts`. Groups take these functions from their semantics, so a
+ * see `state-machine/messages/group-ledger.ts`. Groups take these functions from their semantics, so a
  * changed rule must be a new function in a new version: see `state-machine/semantics/versions.ts`.
  */
 

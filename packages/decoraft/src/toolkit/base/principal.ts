@@ -49,7 +49,7 @@ export interface LoggedQuotas extends StoredQuotas, UserRoom {
 
 export const getMachineQuota = (quotas: LoggedQuotas): number => quotas.machineBytes ?? quotas.storedBytes;
 
-/** The origin of a timer, message or run: see `state-machine/replica/timers/attribution.ts`. */
+/** The origin of a timer, message or run: see `state-machine/timers/attribution.ts`. */
 export interface Attribution {
   /** The ID that acts, if it is not the ID that pays. A reserved ID acts without roles. */
   readonly actor?: string | undefined;

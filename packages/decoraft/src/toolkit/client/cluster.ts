@@ -17,7 +17,6 @@ import {
   type Principal,
   type Random,
   rejectOnAbort,
-  type Resolvers,
   runAsHolders,
   runDisposer,
   runOutsideHolders,
@@ -27,18 +26,14 @@ import {
   type Wait,
   type Workers,
 } from '../base/index.js';
-import {
-  checkGroupName,
-  DEFAULT_GROUP,
-  type GroupInfo,
-  type GroupMember,
-  groupServiceName,
-  type MemberRole,
-} from '../protocol/index.js';
+import { DEFAULT_GROUP, groupServiceName } from '../protocol/index.js';
 import { type ChannelPool, serviceId } from '../rpc/index.js';
+import { CallStarter, createRequest, type StartCall, withArguments } from './call-starter.js';
+import { type ClusterInfo, toClusterInfo } from './cluster-info.js';
+import { ClusterNode } from './cluster-node.js';
 import type { InFlightLimits } from './commands/in-flight-window.js';
 import type { SessionExpired } from './commands/session.js';
-import { CallTracker, type PendingCall, settleWith } from './connection/call-tracker.js';
+import { CallTracker, settleWith } from './connection/call-tracker.js';
 import {
   ConnectionMonitor,
   type ConnectionStatus,
@@ -46,16 +41,11 @@ import {
 } from './connection/connection-status.js';
 import { KnownContracts } from './connection/contracts.js';
 import type { MachineCall } from './connection/group-call.js';
-import {
-  applyInterceptors,
-  type ClientHandler,
-  type ClientRequest,
-  type Interceptor,
-} from './connection/interceptors.js';
+import type { Interceptor } from './connection/interceptors.js';
 import { LastSeenIndex } from './connection/last-seen-index.js';
 import type { Login } from './connection/login.js';
 import { MemberRefresher, NodeRouter } from './connection/nodes.js';
-import { addUser, type CallOptions, checkCallOptions, encodeUser, isSignal } from './connection/options.js';
+import { type CallOptions, checkCallOptions, encodeUser, isSignal } from './connection/options.js';
 import { createReset, type Reset } from './connection/reset.js';
 import type { RetryPorts } from './connection/retry.js';
 import { createPin } from './connection/pin.js';
@@ -65,17 +55,12 @@ import type { Unsubscribe, WatchedEvents } from './events/callbacks.js';
 import { ClientSubscription, endOnAbort, type Subscription } from './events/subscription.js';
 import { type Fence, Fences, getOuterHolders } from './fences.js';
 import type { GroupClient } from './group-client.js';
+import { GroupConnections } from './group-connections.js';
 import { listenTo } from './listen.js';
 import { LiveCache } from './reads/live-cache.js';
 import { LiveHandle, type LiveQuery, type LiveSink, type RunningQuery } from './reads/live-query.js';
 import { type Declaration, type Declared, Restorer } from './restorer.js';
-import {
-  type ServerLocator,
-  type ServiceCaller,
-  ServiceCalls,
-  type ServiceName,
-  type ServiceTarget,
-} from './service-calls.js';
+import { ServiceCalls, type ServiceName, type ServiceTarget } from './service-calls.js';
 import { type RemoteService, remoteService } from './service-client.js';
 import { UserEpochs } from './user-epochs.js';
 
@@ -95,52 +80,6 @@ export interface ClusterEvents {
   leaderChanged: (change: { readonly address: string; readonly previous: string | undefined }) => void;
 }
 
-/** A member of the cluster, as seen by the node that responded. */
-export interface MemberInfo {
-  readonly id: string;
-  readonly address: string;
-  /**
-   * A `learner` replicates the log without a vote; `joining` and `leaving` voters are part of a configuration
-   * change in progress (§6).
-   */
-  readonly role: 'leader' | 'follower' | Exclude<MemberRole, 'voter'>;
-}
-
-/** The cluster, as seen by the node that responded. */
-export interface ClusterInfo {
-  /** The ID of the node that responded. */
-  readonly node: string;
-  /** The ID of the leader; `undefined` if none is known. */
-  readonly leader: string | undefined;
-  /** The node's current term. */
-  readonly term: number;
-  /** The highest log index that the node knows to be committed. */
-  readonly commitIndex: number;
-  /** The highest log index that the node has applied to its machines. */
-  readonly appliedIndex: number;
-  /** The highest index in the node's log; above `commitIndex` while entries await a majority. */
-  readonly lastIndex: number;
-  readonly members: readonly MemberInfo[];
-  /**
-   * The number of sessions in the group, the number of principals that hold them, and the group's limit `sessions`.
-   * Brief sessions do not count. `undefined` for a visitor.
-   */
-  readonly sessions:
-    | { readonly open: number; readonly principals: number; readonly limit: number }
-    | undefined;
-  /** The numbers of the releases that the group runs, by machine name; empty if none. */
-  readonly releases: Readonly<Record<string, number>>;
-  /** The same numbers by the name of each project or package; empty for a visitor. */
-  readonly applications: Readonly<Record<string, number>>;
-  /** The versions of the machines' states, which only migrations raise. */
-  readonly versions: Readonly<Record<string, number>>;
-  /**
-   * Waits of the node, the oldest first: for a leader, a majority, a learner that is catching up or, on the
-   * leader, members that cannot run a newer release. Usually empty.
-   */
-  readonly waiting: readonly PendingWait[];
-}
-
 const REPORT_WAITS_MS = 1_000;
 
 /** Prints the warnings of a connection that has no logger. */
@@ -148,9 +87,6 @@ const CONSOLE_LOGGER: Logger = {
   // oxlint-disable-next-line no-console -- Without a logger, the failure would be invisible.
   log: (_level, message) => console.warn('%s', message),
 };
-
-/** Starts a call in the epoch to which it belongs. */
-type StartCall = (request: ClientRequest, resolvers: Resolvers, epoch: Epoch) => void;
 
 export interface ClusterParts {
   readonly addresses: readonly string[];
@@ -209,7 +145,7 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
   /** @internal */
   readonly ports: RetryPorts;
   readonly #closePool: () => void;
-  readonly #groups: GroupConnections;
+  readonly #groups: GroupConnections<Cluster>;
   readonly #nodes: NodeRouter;
   #keepsStandbys: boolean;
   readonly #login: Login | undefined;
@@ -219,7 +155,7 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
   #identity = new AbortController();
   readonly #users: UserEpochs;
   readonly #memberRefresher: MemberRefresher;
-  readonly #interceptors: readonly Interceptor[];
+  readonly #starter: CallStarter;
   readonly #calls: CallTracker;
   readonly #waits: PendingWaits;
   readonly #restorer: Restorer;
@@ -239,18 +175,22 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
     const { addresses, clock, group = DEFAULT_GROUP, interceptors, pool, random, readToken } = parts;
     const logger = createSafeLogger(parts.logger);
     this.#closePool = parts.onClosed ?? (() => pool.close());
-    this.#groups = new GroupConnections((name) =>
-      openGroup({ ...parts, parentWorkers: this.workers, parentFences: this.#fences }, name, () =>
-        this.#groups.remove(name),
-      ),
-    );
+    this.#groups = new GroupConnections((name) => {
+      const shared = { ...parts, parentWorkers: this.workers, parentFences: this.#fences };
+      // A read token is valid for one group only, so it is not passed on.
+      return new Cluster({
+        ...shared,
+        group: name,
+        onClosed: () => this.#groups.remove(name),
+        readToken: undefined,
+      });
+    });
     const service = serviceId(groupServiceName(group));
     const ports = (this.ports = { clock, random, closed: this.#closing.signal });
     this.groupName = group;
     this.#keepsStandbys = parts.keepsStandbys;
     this.logger = logger === noopLogger ? undefined : logger;
     this.workers = createWorkers(clock, parts.parentWorkers);
-    this.#interceptors = interceptors;
     this.#calls = new CallTracker(clock);
     this.#waits = new PendingWaits(clock, logger);
     this.#warnings = new ThrottledLogger(this.logger ?? createSafeLogger(CONSOLE_LOGGER), clock);
@@ -274,7 +214,7 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
       nodes: this.#nodes,
       clock,
       contracts,
-      run: (request, start) => this.#run(request, this.#addFences(start), true),
+      run: (request, start) => this.#starter.run(request, this.#starter.addFences(start), true),
       closed: this.#closing.signal,
     });
     this.#epochOptions = {
@@ -291,6 +231,15 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
     this.#epoch = new Epoch({ ...this.#epochOptions, seen: new LastSeenIndex(service, readToken) });
     this.#users = new UserEpochs(clock, (user) => this.#createUserEpoch(user));
     this.#login = parts.login;
+    this.#starter = new CallStarter({
+      calls: this.#calls,
+      interceptors,
+      fences: this.#fences,
+      users: this.#users,
+      login: parts.login,
+      closed: ports.closed,
+      getEpoch: () => this.#epoch,
+    });
     if (parts.login) this.#followLogin(parts.login);
     const refresh = (address?: string) => this.#info(address, {});
     const hasSeenGroup = () => this.clusterId !== 0;
@@ -370,7 +319,7 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
    *   for an invalid address.
    */
   info(address?: string, options: CallOptions = {}): Promise<ClusterInfo> {
-    return this.#guarded(options, () => this.#info(address, options));
+    return this.#starter.runOwn(options, () => this.#info(address, options));
   }
 
   /**
@@ -428,12 +377,12 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
   command(call: MachineCall, options: CallOptions = {}): Promise<unknown> {
     const start: StartCall = (request, resolvers, { root }) =>
       root.command(withArguments(call, request), request.options, resolvers);
-    return this.#run(createRequest('command', call, options), this.#addFences(start));
+    return this.#starter.run(createRequest('command', call, options), this.#starter.addFences(start));
   }
 
   /** Runs a query. Generated clients call this with types. */
   query(call: MachineCall, options: CallOptions = {}): Promise<unknown> {
-    return this.#run(createRequest('query', call, options), (request, resolvers, { root }) =>
+    return this.#starter.run(createRequest('query', call, options), (request, resolvers, { root }) =>
       root.query(withArguments(call, request), request.options, resolvers),
     );
   }
@@ -445,7 +394,7 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
     // The query may start later, and must keep its user even if the caller reuses that object.
     if (options.actAs) options = { ...options, actAs: JSON.parse(encodeUser(options)!) as Principal };
     const store = this.#live.get(call, options, (own, start) =>
-      this.#run(createRequest('live', own, options), (request, resolvers, epoch) => {
+      this.#starter.run(createRequest('live', own, options), (request, resolvers, epoch) => {
         // A query that starts again in another cluster cannot wait for an index of the former one.
         const { readToken: _readToken, ...withoutToken } = request.options;
         const given = epoch.seen === seen ? request.options : withoutToken;
@@ -588,7 +537,7 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
    * ```
    */
   waitForMessages(options: Pick<CallOptions, 'signal' | 'timeoutMs'> = {}): Promise<void> {
-    return this.#guarded(options, () => this.root.waitForMessages(options));
+    return this.#starter.runOwn(options, () => this.root.waitForMessages(options));
   }
 
   /**
@@ -605,7 +554,7 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
    *   `Overloaded` if a limit refuses the change to a lease.
    */
   confirmSession(options: CallOptions = {}): Promise<AbortSignal> {
-    return this.#guarded(options, () => this.root.events.confirmSession(options));
+    return this.#starter.runOwn(options, () => this.root.events.confirmSession(options));
   }
 
   /**
@@ -759,12 +708,15 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
     const subscription = new ClientSubscription(this.root.events);
     const register = async (): Promise<unknown> => {
       checkCallOptions(options);
-      return this.#run(createRequest('subscription', call, others), (request, resolvers, { root, user }) => {
-        if (user !== undefined) void subscription.ended.then(this.#users.lease(user).release);
-        const sent = withArguments(call, request);
-        const registering = root.find(sent).events.register(subscription, sent, request.options);
-        settleWith(resolvers, rejectOnAbort(registering, signal));
-      });
+      return this.#starter.run(
+        createRequest('subscription', call, others),
+        (request, resolvers, { root, user }) => {
+          if (user !== undefined) void subscription.ended.then(this.#users.lease(user).release);
+          const sent = withArguments(call, request);
+          const registering = root.find(sent).events.register(subscription, sent, request.options);
+          settleWith(resolvers, rejectOnAbort(registering, signal));
+        },
+      );
     };
     register().catch((thrown: unknown) => subscription.end(DecoraftError.from(thrown)));
     if (isSignal(signal)) endOnAbort(signal, subscription);
@@ -786,215 +738,5 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
   #createUserEpoch(user: string): Epoch {
     const { seen } = this.#epoch;
     return new Epoch({ ...this.#epochOptions, user, seen, startsBrief: true, onExpired: () => undefined });
-  }
-
-  /** Makes `start` act as a user. */
-  #startAs(user: string, start: StartCall): StartCall {
-    return (request, resolvers) => {
-      // An interceptor may have delayed the call.
-      this.#closing.signal.throwIfAborted();
-      const lease = this.#users.lease(user);
-      const result = new Promise((resolve, reject) => start(request, { resolve, reject }, lease.epoch));
-      settleWith(resolvers, result.finally(lease.release));
-    };
-  }
-
-  /** Makes `start` refuse the call of a holder that has lost its resource. */
-  #addFences(start: StartCall): StartCall {
-    const checkFences = this.#fences.createCheck();
-    if (!checkFences) return start;
-    return (request, resolvers, epoch) => {
-      checkFences(`${request.target}.${request.method}`);
-      // After a freeze, that check may have aborted the signal of a holder.
-      request.options.signal?.throwIfAborted();
-      start(request, resolvers, epoch);
-    };
-  }
-
-  /** Runs a user's call. */
-  #run(request: ClientRequest, start: StartCall, isService = false): Promise<unknown> {
-    const { kind, method, options, target } = request;
-    // Service methods may run for any length of time: not listed in `waiting`.
-    const what = isService ? '' : `${target}.${method}`;
-    const begin = (call: PendingCall): void => {
-      const user = encodeUser(options);
-      let send = start;
-      if (user !== undefined) send = isService ? callServiceAs(user, start) : this.#startAs(user, start);
-      // A live query need not wait, because a reset starts it again.
-      const held = kind === 'live' ? undefined : this.#login?.heldCalls;
-      // A held or intercepted call may be encoded later, when the caller has changed its objects.
-      const mayWait = held !== undefined || this.#interceptors.length > 0;
-      const own = mayWait ? { ...request, args: copyData(request.args) } : request;
-      if (held) this.#calls.hold(call, options, held, () => this.#intercept(own, call, send));
-      else this.#intercept(own, call, send);
-    };
-    // The sockets and timers of the connection outlive the work that has caused them.
-    return runOutsideHolders(() => this.#calls.run(options, begin, what, kind));
-  }
-
-  /** Passes a call through all interceptors, which may delay or repeat it, but not beyond the current epoch. */
-  #intercept(request: ClientRequest, resolvers: Resolvers, start: StartCall): void {
-    const epoch = this.#epoch;
-    if (this.#interceptors.length === 0) {
-      this.#assertUsable(epoch);
-      return start(request, resolvers, epoch);
-    }
-    const handle: ClientHandler = (changed) => {
-      if (changed.options !== request.options) checkChangedOptions(request.options, changed.options);
-      return new Promise((resolve, reject) => {
-        this.#assertUsable(epoch);
-        start(changed, { resolve, reject }, epoch);
-      });
-    };
-    settleWith(resolvers, Promise.resolve(applyInterceptors(this.#interceptors, handle)(request)));
-  }
-
-  #assertUsable(epoch: Epoch): void {
-    const refusal = epoch.error ?? this.#login?.refusal;
-    if (refusal) throw refusal;
-  }
-
-  #guarded<Result>(options: CallOptions, work: () => Promise<Result>): Promise<Result> {
-    return this.#calls.run(options, (resolvers) => {
-      if (options.actAs)
-        throw new DecoraftError('InvalidArgument', 'actAs only applies to machines and services; remove it');
-      this.#assertUsable(this.#epoch);
-      settleWith(resolvers, work());
-    }) as Promise<Result>;
-  }
-}
-
-/** Makes `start` act as a user. The call of a service has no session or batch, so it needs no epoch of its own. */
-function callServiceAs(user: string, start: StartCall): StartCall {
-  return (request, resolvers, epoch) => {
-    const options = { ...request.options, metadata: addUser(user, request.options.metadata)! };
-    start({ ...request, options }, resolvers, epoch);
-  };
-}
-
-/** The user of a call is fixed before its interceptors run, because equal live queries of one user are shared. */
-function checkChangedOptions(original: CallOptions, changed: CallOptions): void {
-  checkCallOptions(changed);
-  if (!changed.actAs || encodeUser(changed) === encodeUser(original)) return;
-  throw new DecoraftError(
-    'InvalidArgument',
-    'an interceptor cannot set actAs; pass it to the generated client',
-  );
-}
-
-/** Returns the call with the arguments that an interceptor may have replaced. */
-function withArguments(call: MachineCall, { args }: ClientRequest): MachineCall {
-  if (args === call.args) return call;
-  // The key of an operator's call is not its first argument.
-  const startsWithKey = call.key !== undefined && call.key === call.args[0];
-  return { ...call, args, key: startsWithKey ? (args[0] as string) : call.key };
-}
-
-/** A token is valid for one group only, so it is not passed on. */
-function openGroup(parts: ClusterParts, group: string, onClosed: () => void): Cluster {
-  return new Cluster({ ...parts, group, onClosed, readToken: undefined });
-}
-
-function createRequest(
-  kind: ClientRequest['kind'],
-  { args, machine, name }: MachineCall,
-  options: CallOptions,
-): ClientRequest {
-  return { kind, target: machine, method: name, args, options };
-}
-
-/** A visitor receives no `applications`, `sessions` or `waiting`. */
-function toClusterInfo({ id, machines, members, waiting = [], ...info }: GroupInfo): ClusterInfo {
-  const applications = (info as Partial<GroupInfo>).applications ?? [];
-  const { appliedIndex, commitIndex, lastIndex, leader, sessions, term } = info;
-  const roles = members.map((member) => ({ ...member, role: getRole(member, leader) }));
-  const versions = Object.fromEntries(machines.map(({ name, version }) => [name, version]));
-  return {
-    node: id,
-    leader,
-    term,
-    commitIndex,
-    appliedIndex,
-    lastIndex,
-    members: roles,
-    sessions,
-    releases: Object.fromEntries(machines.map(({ name, release }) => [name, release])),
-    applications: Object.fromEntries(applications.map(({ application, release }) => [application, release])),
-    versions,
-    waiting,
-  };
-}
-
-function getRole({ id, role }: GroupMember, leader: string | undefined): MemberInfo['role'] {
-  if (id === leader) return 'leader';
-  return role === 'voter' ? 'follower' : role;
-}
-
-/**
- * One node or plain server, from `cluster.node(address)` or `ring.node(key)`: calls its instances of the services.
- * Closed with the cluster connection.
- */
-export class ClusterNode implements ServiceTarget {
-  static {
-    markCopy(this.prototype);
-  }
-
-  readonly services: ServiceCaller;
-  readonly #locator: ServerLocator;
-
-  /** @internal */
-  constructor(cluster: Cluster, locator: ServerLocator) {
-    this.services = cluster.services.at(locator);
-    this.#locator = locator;
-  }
-
-  /** @throws DecoraftError `Unavailable` for the node of a ring, while the key has no owner. */
-  get address(): string {
-    return this.#locator.getAddress();
-  }
-
-  /** Returns an untyped client of a service on this node. */
-  service(name: ServiceName): RemoteService {
-    return remoteService(this, name);
-  }
-}
-
-/** Connections to other groups, by name. They share the sockets of the first connection and nothing else. */
-class GroupConnections {
-  readonly #open: (group: string) => Cluster;
-  readonly #connections = new Map<string, Cluster>();
-  #isClosed = false;
-
-  /** @param open Creates the connection to a group, and calls {@link remove} when that closes. */
-  constructor(open: (group: string) => Cluster) {
-    this.#open = open;
-  }
-
-  /**
-   * Returns the open connection to the group, or opens one.
-   *
-   * @throws DecoraftError `InvalidArgument` for an invalid group name, `Cancelled` after {@link close}.
-   */
-  to(group: string): Cluster {
-    checkGroupName(group);
-    const existing = this.#connections.get(group);
-    if (existing) return existing;
-    if (this.#isClosed) throw new DecoraftError('Cancelled', 'the connection to the cluster is closed');
-    const connection = this.#open(group);
-    this.#connections.set(group, connection);
-    return connection;
-  }
-
-  remove(group: string): void {
-    this.#connections.delete(group);
-  }
-
-  async drain(timeoutMs: number): Promise<void> {
-    await Promise.all([...this.#connections.values()].map((connection) => connection.drain({ timeoutMs })));
-  }
-
-  async close(): Promise<void> {
-    this.#isClosed = true;
-    await Promise.all([...this.#connections.values()].map((connection) => connection.close()));
   }
 }

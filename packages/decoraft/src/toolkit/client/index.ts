@@ -4,8 +4,8 @@
  * The runtime of generated clients. It runs in browsers as well as in Node: nothing here imports a Node
  * built-in.
  *
- * Start with `cluster.ts`, which `connect.ts` creates. It passes each call to its `epoch.ts`, which it replaces
- * when the user or the cluster changes. There, a `group-client.ts` assembles these folders for one Raft group.
+ * Start with `cluster.ts`, which `connect.ts` creates. `call-starter.ts` passes each call to an `epoch.ts`, which lasts
+ * until the user or the cluster changes. There, a `group-client.ts` assembles these folders for one Raft group.
  * In a split group, `message-wait.ts` and `range-wait.ts` wait for the queues between its parts.
  * For the option `actAs`, `user-epochs.ts` keeps one further epoch per user.
  * A folder imports only those above it in this list:
@@ -48,7 +48,9 @@ export {
   webSocketDialer,
   type WebSocketDialerOptions,
 } from '../rpc/index.js';
-export { Cluster, type ClusterEvents, type ClusterInfo, ClusterNode, type MemberInfo } from './cluster.js';
+export { Cluster, type ClusterEvents } from './cluster.js';
+export type { ClusterInfo, MemberInfo } from './cluster-info.js';
+export { ClusterNode } from './cluster-node.js';
 export { connect, type ConnectOptions } from './connect.js';
 export type { ConnectionStatus, StatusChange } from './connection/connection-status.js';
 export { combineClients, type CombinedClients } from './app-client.js';

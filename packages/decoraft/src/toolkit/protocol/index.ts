@@ -12,8 +12,8 @@
  * 3. `table-text.ts`: the tables in generated files. `schema-text.ts`, `compatibility.ts`, `contract.ts`:
  *    whether a client and a node of different versions fit.
  * 4. `log-entries.ts`, `members.ts`, `group-settings.ts`: the contents of the log.
- * 5. `group-api.ts`, `message-limits.ts`: requests, replies and events of a group, and their sizes.
- *    `service-events.ts`: the events of a service.
+ * 5. `group-api.ts`: the methods of a group. `queries.ts`, `responses.ts`, `event-stream.ts` and `group-info.ts` have
+ *    their messages, and `message-limits.ts` their sizes. `service-events.ts`: the events of a service.
  * 6. `canonical-encoding.ts`, `positional/`, `json-values.ts`: encodings of values and arguments.
  */
 export * from './ids.js';
@@ -182,7 +182,12 @@ export {
   writeGroupLimits,
   writeMachineDefinition,
 } from './group-settings.js';
+export * from './event-stream.js';
 export * from './group-api.js';
+export * from './group-info.js';
+export * from './queries.js';
+export * from './read-token.js';
+export * from './responses.js';
 export {
   checkMaxMessageBytes,
   checkRequestBytes,

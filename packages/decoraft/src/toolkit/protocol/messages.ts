@@ -1,4 +1,4 @@
-/** The operator's view of messages and timers that have not run. `state-machine/replica/messages/` holds them. */
+/** The operator's view of messages and timers that have not run. `state-machine/messages/` holds them. */
 import { checkFilters, type ErrorCode, is, type KeyRange, parseOptions } from '../base/index.js';
 
 /** The most records of one list. */

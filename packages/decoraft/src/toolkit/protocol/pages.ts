@@ -1,6 +1,6 @@
 /**
  * The pages of tables and of indexes over entities. One cursor ends a page (`through`) and starts the following one
- * (`after`). Only nodes can create and read cursors: see `state-machine/replica/common/cursors.ts`.
+ * (`after`). Only nodes can create and read cursors: see `state-machine/store/cursors.ts`.
  */
 import { getDetail } from '../base/index.js';
 

@@ -1,5 +1,5 @@
 /** The words in which the command line and the console show a release that waits for its indexes. */
-import type { ApplicationRelease } from './group-api.js';
+import type { ApplicationRelease } from './group-info.js';
 
 /** Whether stored data prevents the switch to a staged release. */
 export function isBlocked({ staged }: Pick<ApplicationRelease, 'staged'>): boolean {

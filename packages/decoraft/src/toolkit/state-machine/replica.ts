@@ -1,4 +1,12 @@
-import { compareText, DecoraftError } from '../base/index.js';
+import { compareText, createRefusal, DecoraftError } from '../base/index.js';
+import {
+  getSession,
+  isBriefSession,
+  isChildGroup,
+  type Proposal,
+  type SessionId,
+  type SplitInfo,
+} from '../protocol/index.js';
 import type { ValueCodec } from './api/machine.js';
 import { EntityAccess } from './features/access/entity-access.js';
 import { StateChecks } from './features/checks/divergence.js';
@@ -7,10 +15,11 @@ import { Imports } from './features/operator/imports.js';
 import { OperatorCalls } from './features/operator/operator-calls.js';
 import { MachineRemovals } from './features/removal/feature.js';
 import { MachineMeters } from './features/space/machine-meters.js';
-import type { CommandListeners } from './replica/calls/run-command.js';
-import type { InterventionListener } from './replica/common/delivery.js';
-import type { ReplicaFeature } from './replica/registry/seams.js';
-import { type CoreOptions, ReplicaCore } from './replica/replica-core.js';
+import type { CommandListeners } from './replica/run-command.js';
+import type { InterventionListener } from './entry/delivery.js';
+import type { ReplicaFeature } from './seams/seams.js';
+import { ReplicaCore } from './replica/replica-core.js';
+import type { CoreOptions } from './replica/replica-state.js';
 
 /** The replicated part of a feature. */
 export interface FeatureClass<Part extends ReplicaFeature = ReplicaFeature> {
@@ -67,5 +76,52 @@ export class Replica extends ReplicaCore<ReplicaOptions> {
       'Unimplemented',
       `this group lacks the feature ${type.feature}; add it on all nodes`,
     );
+  }
+
+  // What the host needs to know about the group's place in a split.
+
+  /** False in a part of a split group: the root decides for all its descendants when a lease ends. */
+  get decidesLeases(): boolean {
+    return !this.features.ownership.isChild;
+  }
+
+  get childGroups(): readonly string[] {
+    return this.features.ownership.children.map(({ group }) => group);
+  }
+
+  /** Returns what a client needs to find the parts, and to wait for their messages. */
+  describeSplit(): Omit<SplitInfo, 'cluster'> {
+    const info = this.features.ownership.describe();
+    return { ...info, index: this.appliedIndex, queues: [this.messages.progress, ...info.queues] };
+  }
+
+  /** @throws DecoraftError `Unavailable` until this replica has received the state of `group`. */
+  assertReadable(group: string): void {
+    const { isChild, isReady } = this.features.ownership;
+    // Until its first snapshot, a new replica of a part looks like a whole group without entities.
+    if (!isChild && isChildGroup(group))
+      throw createRefusal('Unavailable', `this node has not received the group ${group} yet; retry`);
+    if (isReady) return;
+    const message = `the split that creates ${group} has not finished; retry`;
+    throw createRefusal('Unavailable', message, { isImporting: true });
+  }
+
+  /** @throws DecoraftError `InvalidArgument` if only the root takes the proposal; `Unavailable` until this group can. */
+  assertTakes(proposal: Proposal): void {
+    const session = getSession(proposal);
+    const isBrief = proposal.kind === 'open-session' ? proposal.isBrief : isBriefSession(session!);
+    if (!('origin' in proposal) && !isBrief) this.assertRoot('open or close sessions');
+    this.assertReady(session);
+    if (proposal.kind === 'command') this.features.ownership.assertNotFrozen();
+  }
+
+  /** @throws DecoraftError `Unavailable` until a new part has received its state, and the session. */
+  assertReady(session?: SessionId): void {
+    this.features.ownership.assertReady(session);
+  }
+
+  /** @throws DecoraftError `InvalidArgument` in a part. The message says that it cannot do `action`. */
+  assertRoot(action: string): void {
+    this.features.ownership.assertRoot(action);
   }
 }

@@ -12,13 +12,13 @@ import {
   EMPTY_HEAD,
   encodeHead,
   type ReplicaSnapshotHeader,
-} from '../../../src/toolkit/state-machine/replica/snapshot/replica-snapshot.js';
+} from '../../../src/toolkit/state-machine/snapshot/replica-snapshot.js';
 import {
   BlockWriter,
   headBytes,
   snapshotEnd,
   machineHead,
-} from '../../../src/toolkit/state-machine/replica/snapshot/snapshot-stream.js';
+} from '../../../src/toolkit/state-machine/snapshot/snapshot-stream.js';
 
 /** A JSON codec for tests without a serialization library; `undefined` is encoded as no bytes. */
 export const jsonCodec: ValueCodec = {

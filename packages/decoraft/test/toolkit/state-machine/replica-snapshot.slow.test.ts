@@ -13,8 +13,8 @@ import {
   type SubscriptionId,
 } from '../../../src/toolkit/protocol/index.js';
 import type { Replica } from '../../../src/toolkit/state-machine/index.js';
-import type { Session } from '../../../src/toolkit/state-machine/replica/sessions/sessions.js';
-import type { TopicSnapshot } from '../../../src/toolkit/state-machine/replica/events/topic.js';
+import type { Session } from '../../../src/toolkit/state-machine/sessions/sessions.js';
+import type { TopicSnapshot } from '../../../src/toolkit/state-machine/events/topic.js';
 import { call, encodeImage, jsonCodec } from './fixtures.js';
 import { applyTo, createReplica, history, Ledger, Shelf, visible } from './ledger.js';
 

@@ -1,14 +1,8 @@
 import { expect, it } from 'vitest';
 import { ByteReader, ByteWriter } from '../../../src/toolkit/base/index.js';
 import type { MachineId, OperationId, TimerId } from '../../../src/toolkit/protocol/index.js';
-import {
-  readTimers,
-  writeTimers,
-} from '../../../src/toolkit/state-machine/replica/snapshot/replica-snapshot.js';
-import type {
-  PendingMachineTimers,
-  Timer,
-} from '../../../src/toolkit/state-machine/replica/timers/timers.js';
+import { readTimers, writeTimers } from '../../../src/toolkit/state-machine/snapshot/replica-snapshot.js';
+import type { PendingMachineTimers, Timer } from '../../../src/toolkit/state-machine/timers/timers.js';
 
 const timer = (id: number, dueMs = 5): Timer => ({
   machine: 7 as MachineId,

@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import { ActiveReplica } from '../../../../../test/support/active-replica.js';
 import type { SubscriptionId } from '../../../src/toolkit/protocol/index.js';
-import { subscriptionKey } from '../../../src/toolkit/state-machine/replica/events/event-keys.js';
+import { subscriptionKey } from '../../../src/toolkit/state-machine/events/event-keys.js';
 import { Alarm, AlarmLog, alarmReplica, getValue } from './alarm.js';
 import { call, jsonCodec } from './fixtures.js';
 

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import type { SessionId } from '../../../src/toolkit/protocol/index.js';
-import { SessionTickets } from '../../../src/toolkit/state-machine/replica/sessions/session-tickets.js';
+import { SessionTickets } from '../../../src/toolkit/state-machine/sessions/session-tickets.js';
 import { FIRST_SEMANTICS } from '../../../src/toolkit/state-machine/semantics/versions.js';
 
 const opening = (issuedAtMs: number) =>

@@ -6,7 +6,7 @@ import {
   AgreedLimits,
   type Session,
   Sessions,
-} from '../../../src/toolkit/state-machine/replica/sessions/sessions.js';
+} from '../../../src/toolkit/state-machine/sessions/sessions.js';
 import { FIRST_SEMANTICS } from '../../../src/toolkit/state-machine/semantics/versions.js';
 
 const id = 1 as SessionId;

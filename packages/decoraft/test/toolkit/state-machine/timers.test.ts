@@ -2,8 +2,8 @@ import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { scaled } from '../../../../../test/support/seeds.js';
 import type { MachineId, OperationId, TimerId } from '../../../src/toolkit/protocol/index.js';
-import { AgreedLimits } from '../../../src/toolkit/state-machine/replica/sessions/sessions.js';
-import { type Timer, Timers } from '../../../src/toolkit/state-machine/replica/timers/timers.js';
+import { AgreedLimits } from '../../../src/toolkit/state-machine/sessions/sessions.js';
+import { type Timer, Timers } from '../../../src/toolkit/state-machine/timers/timers.js';
 import { AlarmLog, alarmReplica } from './alarm.js';
 import { FIRST_SEMANTICS } from '../../../src/toolkit/state-machine/semantics/versions.js';
 

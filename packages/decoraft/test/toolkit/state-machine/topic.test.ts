@@ -6,7 +6,7 @@ import {
   type SessionId,
   type SubscriptionId,
 } from '../../../src/toolkit/protocol/index.js';
-import { type Subscription, Topic } from '../../../src/toolkit/state-machine/replica/events/topic.js';
+import { type Subscription, Topic } from '../../../src/toolkit/state-machine/events/topic.js';
 
 const at = (index: number, ordinal = 0): EventPosition => ({ index, ordinal });
 const bytes = (length: number): Uint8Array => new Uint8Array(length);

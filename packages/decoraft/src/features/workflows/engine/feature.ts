@@ -43,13 +43,13 @@
  */
 import { assertInvariant, DecoraftError, runUserCode } from '../../../toolkit/base/index.js';
 import { type IndexPage, type IndexRange, type MachineId } from '../../../toolkit/protocol/index.js';
-import type { RegisteredMachine } from '../../../toolkit/state-machine/replica/machines/registration.js';
+import type { RegisteredMachine } from '../../../toolkit/state-machine/machines/registration.js';
 import type { ReplicaCore } from '../../../toolkit/state-machine/replica/replica-core.js';
 import type {
   EntryHandlers,
   ReplicaFeature,
   StoredRuns,
-} from '../../../toolkit/state-machine/replica/registry/seams.js';
+} from '../../../toolkit/state-machine/seams/seams.js';
 import { diagnose, type Diagnosis } from './diagnosis.js';
 import { type Journal, RUN_PART } from './journal.js';
 import { runStepQuery, type StepQuery } from './step-query.js';

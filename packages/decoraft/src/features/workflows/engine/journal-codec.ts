@@ -9,11 +9,8 @@ import {
   getErrorMessageWithoutCode,
 } from '../../../toolkit/base/index.js';
 import type { EndStatus, RunError } from '../../../toolkit/protocol/index.js';
-import { toRejection } from '../../../toolkit/state-machine/replica/registry/operation.js';
-import {
-  checkReplySize,
-  encodeStableError,
-} from '../../../toolkit/state-machine/replica/execution/replies.js';
+import { toRejection } from '../../../toolkit/state-machine/instances/operation.js';
+import { checkReplySize, encodeStableError } from '../../../toolkit/state-machine/supervision/replies.js';
 import { getSemantics, type Semantics } from '../../../toolkit/state-machine/semantics/versions.js';
 import type { Encoded, Journal, ParentStep, StepOutcome } from './journal.js';
 import type { InstanceChange } from '../../../toolkit/state-machine/transaction/command.js';

@@ -6,7 +6,7 @@
  */
 import { assertInvariant, type LoggedPrincipal } from '../../../toolkit/base/index.js';
 import type { RunStatus, StableError } from '../../../toolkit/protocol/index.js';
-import type { CodePin } from '../../../toolkit/state-machine/replica/machines/definition.js';
+import type { CodePin } from '../../../toolkit/state-machine/machines/definition.js';
 import type { ServiceStepOptions, StepRequest } from './steps.js';
 import { getSemantics, type Semantics } from '../../../toolkit/state-machine/semantics/versions.js';
 

@@ -6,7 +6,7 @@ import { unwrap } from '../../../toolkit/state-machine/fields/proxies/handler.js
 import { CallContext } from '../../../toolkit/state-machine/realm/context.js';
 import { findRealm, runInContext } from '../../../toolkit/state-machine/realm/realm.js';
 import type { ScopeSlot, SlotLender } from '../../../toolkit/state-machine/realm/sources.js';
-import type { MachineClass } from '../../../toolkit/state-machine/replica/machines/definition.js';
+import type { MachineClass } from '../../../toolkit/state-machine/machines/definition.js';
 import { getSemantics } from '../../../toolkit/state-machine/semantics/versions.js';
 import { createRejection } from './journal-codec.js';
 import { createLimitError, getStep, type Journal, type RunEvent, type Step } from './journal.js';

@@ -2,7 +2,7 @@
 import { hasCode, keyToBytes, type LoggedPrincipal } from '../../../toolkit/base/index.js';
 import { ADVANCE, RESUME, STOP } from '../../../toolkit/protocol/index.js';
 import type { RequestedTimer } from '../../../toolkit/state-machine/api/machine.js';
-import { isTransient } from '../../../toolkit/state-machine/replica/execution/obstacles.js';
+import { isTransient } from '../../../toolkit/state-machine/quotas/obstacles.js';
 import {
   getTarget,
   type Journal,

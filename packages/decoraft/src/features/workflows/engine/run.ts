@@ -14,8 +14,8 @@ import {
   type RunError,
 } from '../../../toolkit/protocol/index.js';
 import { hashString } from '../../../toolkit/rows/index.js';
-import { trimCommandOutput } from '../../../toolkit/state-machine/replica/machines/trim-output.js';
-import { findCallOwner } from '../../../toolkit/state-machine/replica/timers/attribution.js';
+import { trimCommandOutput } from '../../../toolkit/state-machine/machines/trim-output.js';
+import { findCallOwner } from '../../../toolkit/state-machine/timers/attribution.js';
 import { Execution, type Progress } from './execution.js';
 import { createRejection, JournalCodec } from './journal-codec.js';
 import {

@@ -2,7 +2,7 @@
 import { assertInvariant, getUser } from '../../../toolkit/base/index.js';
 import { createRejection } from './journal-codec.js';
 import type { Encoded } from './journal.js';
-import type { CommandPosition } from '../../../toolkit/state-machine/replica/common/position.js';
+import type { CommandPosition } from '../../../toolkit/state-machine/entry/position.js';
 import type { Semantics } from '../../../toolkit/state-machine/semantics/versions.js';
 
 /** The result of a call of a `@signal` method. */

@@ -3,7 +3,7 @@ import { DecoraftError, getErrorMessageWithoutCode, rethrowFault } from '../../.
 import { getFirstName } from '../../../toolkit/state-machine/api/decorators.js';
 import type { ValueCodec } from '../../../toolkit/state-machine/api/machine.js';
 import { type ClassOf, completeAddress } from '../../../toolkit/state-machine/api/names.js';
-import { checkReplySize } from '../../../toolkit/state-machine/replica/execution/replies.js';
+import { checkReplySize } from '../../../toolkit/state-machine/supervision/replies.js';
 import { StepLedger } from './step-ledger.js';
 import {
   type Fork,

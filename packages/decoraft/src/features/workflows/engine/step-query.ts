@@ -7,13 +7,13 @@ import {
   type Principal,
 } from '../../../toolkit/base/index.js';
 import { isIndex, LIST_KEYS, machineId, operationId } from '../../../toolkit/protocol/index.js';
-import type { BoundOperation } from '../../../toolkit/state-machine/replica/registry/operation.js';
+import type { BoundOperation } from '../../../toolkit/state-machine/instances/operation.js';
 import {
   AccessUndeclared,
   isDeliberate,
   wrapsBug,
-} from '../../../toolkit/state-machine/replica/execution/replies.js';
-import { CallFailed } from '../../../toolkit/state-machine/replica/execution/user-calls.js';
+} from '../../../toolkit/state-machine/supervision/replies.js';
+import { CallFailed } from '../../../toolkit/state-machine/supervision/user-calls.js';
 import type { ReplicaCore } from '../../../toolkit/state-machine/replica/replica-core.js';
 import { findBug } from '../../../toolkit/state-machine/fields/bugs.js';
 import { encodeErrorReply, HopelessStep } from './hopeless-step.js';

@@ -2,7 +2,7 @@
 import { bytesToKey, DecoraftError, getErrorMessageWithoutCode } from '../../../toolkit/base/index.js';
 import { checkEntityKey, type StableError } from '../../../toolkit/protocol/index.js';
 import { hashString } from '../../../toolkit/rows/index.js';
-import { isTransient } from '../../../toolkit/state-machine/replica/execution/obstacles.js';
+import { isTransient } from '../../../toolkit/state-machine/quotas/obstacles.js';
 import type { JournalCodec } from './journal-codec.js';
 import {
   createLimitError,

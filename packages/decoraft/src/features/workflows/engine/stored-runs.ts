@@ -10,7 +10,7 @@ import {
   RESUME,
 } from '../../../toolkit/protocol/index.js';
 import { decodeState, encodeState } from '../../../toolkit/state-machine/index.js';
-import type { StoredRuns } from '../../../toolkit/state-machine/replica/registry/seams.js';
+import type { StoredRuns } from '../../../toolkit/state-machine/seams/seams.js';
 import type { ReplicaCore } from '../../../toolkit/state-machine/replica/replica-core.js';
 import type { Encoded, Journal } from './journal.js';
 import type { RunRecord } from './run.js';

@@ -17,7 +17,7 @@ import {
   setKey,
   StateMachine,
 } from '../../../toolkit/state-machine/api/machine.js';
-import type { MachineClass } from '../../../toolkit/state-machine/replica/machines/definition.js';
+import type { MachineClass } from '../../../toolkit/state-machine/machines/definition.js';
 import type { Journal } from './journal.js';
 import type { StepFactory } from './step-factory.js';
 import type { Runnable, Steps } from './steps.js';

@@ -56,7 +56,7 @@ export class Rollbacks {
   async rollBack(request: RollbackRequest, caller: Caller | undefined): Promise<readonly RollbackStep[]> {
     const node = getLeaderNode(this.#host);
     await node.reads.linearize();
-    node.replica.features.ownership.assertRoot('roll back');
+    node.replica.assertRoot('roll back');
     const planned = planRollback(node.replica, request);
     const steps = planned.map(({ step }) => step);
     if (request.isDryRun) return steps;
@@ -86,8 +86,7 @@ export class Rollbacks {
         : planRollback(replica, request.rollback).flatMap((each) => each.definitions);
     const targets = definitions.filter((definition) => mayStrandCalls(replica, definition));
     const found = await this.#search(node, targets);
-    const children = replica.features.ownership.children.map(({ group }) => group);
-    return { ...found, targets, children };
+    return { ...found, targets, children: replica.childGroups };
   }
 
   async #search(

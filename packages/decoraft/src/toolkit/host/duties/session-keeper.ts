@@ -95,7 +95,7 @@ export class SessionKeeper implements Duty {
     const sessions = [
       ...this.#monitor.expired(selectOwn(replica, [...replica.sessions.alive()]), nowMs, isRevoked),
       ...quotas.findExcess(replica, nowMs),
-      ...(replica.features.ownership.isChild ? [] : quotas.selectDisplaced(replica)),
+      ...(replica.decidesLeases ? quotas.selectDisplaced(replica) : []),
       ...selectSurplus({ sessions: replica.sessions, getIdleMs, getAccount }),
     ];
     if (sessions.length > 0) void this.expire(node, sessions.slice(0, MAX_ENDED_PER_CHECK));
@@ -114,6 +114,6 @@ export class SessionKeeper implements Duty {
 }
 
 /** Leaves out the leases in a part of a split group: the root decides for all its descendants whether they last. */
-function selectOwn({ features }: Replica, sessions: readonly Session[]): readonly Session[] {
-  return features.ownership.isChild ? sessions.filter(({ id }) => isBriefSession(id)) : sessions;
+function selectOwn(replica: Replica, sessions: readonly Session[]): readonly Session[] {
+  return replica.decidesLeases ? sessions : sessions.filter(({ id }) => isBriefSession(id));
 }

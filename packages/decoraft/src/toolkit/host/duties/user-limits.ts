@@ -11,7 +11,6 @@ import {
   getWeight,
   isBriefSession,
   LEADER_ENTRY_BYTES,
-  MAY_HAVE_MOVED,
   NOT_LOGGED,
   type Outcome,
   type Proposal,
@@ -257,10 +256,8 @@ function isRetry({ sessions }: Replica, proposal: Proposal, count: number): bool
 }
 
 /** Returns the outcome of a proposal that names an unknown session or subscription. */
-function findNoEffect(
-  { features, sessions, subscriptions }: Replica,
-  proposal: Proposal,
-): Outcome | undefined {
+function findNoEffect(replica: Replica, proposal: Proposal): Outcome | undefined {
+  const { sessions, subscriptions } = replica;
   const session = getSession(proposal);
   if (session !== undefined && !sessions.get(session)) {
     const message = `session ${session} has expired; the next command opens a new one`;
@@ -268,8 +265,7 @@ function findNoEffect(
   }
   if (proposal.kind !== 'unsubscribe') return undefined;
   const known = subscriptions.get(proposal.subscription) ?? subscriptions.ended(proposal.subscription);
-  if (known?.session === session) return undefined;
-  return features.ownership.hasHandedOver ? MAY_HAVE_MOVED : { kind: 'value', value: NO_BYTES };
+  return known?.session === session ? undefined : replica.unknownSubscriptionOutcome;
 }
 
 /** Returns the largest sessions, without which the user is within its quota. */
@@ -297,7 +293,7 @@ const MAX_LOG_PAUSE_MS = 10_000;
 
 /**
  * On the leader, charges each user the time of its commands and its deferred work, and appends its next turn
- * when that time is paid for. See `state-machine/replica/messages/group-ledger.ts`.
+ * when that time is paid for. See `state-machine/messages/group-ledger.ts`.
  */
 export class UserWork implements Duty {
   readonly #clock: Clock;

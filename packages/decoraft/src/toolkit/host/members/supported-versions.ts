@@ -77,7 +77,7 @@ export function getDueVersions(
   const unfilled = listUnfilled(replica);
   const others = [...machines.runnable()].filter((own) => {
     if (unfilled.has(getApplication(own))) return false;
-    if (!ignoresRoot && !replica.features.ownership.mayActivate(own)) return false;
+    if (!ignoresRoot && !replica.upgrades.mayActivate(own)) return false;
     if (replica.upgrades.isRollingBack(getApplication(own), own.table)) return false;
     const activated = machines.activations.of(own.id)?.activated;
     const target = machines.findTarget(own.id)?.activated;

@@ -49,7 +49,7 @@ export interface LocalEventObserversOptions {
   readonly soon: (callback: () => void) => void;
   readonly logger: Logger;
   readonly decode: (value: Uint8Array) => unknown;
-  /** See `state-machine/replica/common/index-offset.ts`. */
+  /** See `state-machine/replica/index-offset.ts`. */
   readonly indexOffset: { readonly value: number };
   readonly isLeader: () => boolean;
 }

@@ -4,13 +4,12 @@ import {
   getCalls,
   getSession,
   IMPORT_MACHINE,
-  isBriefSession,
   MAX_BATCH_ARGUMENT_BYTES,
   OPERATOR_MACHINE,
   type Proposal,
 } from '../../protocol/index.js';
 import type { CallContext } from '../../rpc/index.js';
-import { type Applied, findGrowth } from '../../state-machine/index.js';
+import { type Applied, findGrowth, mustSeal } from '../../state-machine/index.js';
 import { assertOwnSession, createNewCallCheck, findConsumerRefusal, measure } from '../common/access.js';
 import { identifyCall } from '../containment/fault-log.js';
 import type { DiskStatus } from '../duties/disk-status.js';
@@ -19,7 +18,6 @@ import type { SessionKeeper } from '../duties/session-keeper.js';
 import type { SessionQuotas } from '../duties/user-limits.js';
 import type { SpaceQuota } from '../duties/space-quota.js';
 import type { RaftNode } from '../node/raft-node.js';
-import { mustSeal } from './lease-checks.js';
 import type { SessionSequencer } from './session-sequencer.js';
 
 /** Allows for the difference between the wall clocks of two nodes. */
@@ -100,12 +98,7 @@ function checkDisk({ disk }: Parts): RequestCheck {
 }
 
 function checkOwnership({ node, proposal }: CommandRequest): void {
-  const { ownership } = node.replica.features;
-  const session = getSession(proposal);
-  const isBrief = proposal.kind === 'open-session' ? proposal.isBrief : isBriefSession(session!);
-  if (!('origin' in proposal) && !isBrief) ownership.assertRoot('open or close sessions');
-  ownership.assertReady(session);
-  if (proposal.kind === 'command') ownership.assertNotFrozen();
+  node.replica.assertTakes(proposal);
 }
 
 function checkSession({ context, node, proposal }: CommandRequest): void {

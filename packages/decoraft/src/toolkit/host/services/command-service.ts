@@ -31,7 +31,7 @@ import {
   getMaxWaitMs,
   LONG_SLICE_MS,
 } from '../../rpc/index.js';
-import type { Applied } from '../../state-machine/index.js';
+import { type Applied, grantsBriefSession } from '../../state-machine/index.js';
 import { createNewCallCheck, findForeignSessionError, measure } from '../common/access.js';
 import { createNotLeaderError } from '../common/errors.js';
 import { getElectionTimeoutMs, type HostSettings } from '../common/settings.js';
@@ -41,7 +41,6 @@ import { getLeaderNode, getStartedNode, type GroupHost } from '../node/group-hos
 import type { RaftNode } from '../node/raft-node.js';
 import type { Append, CommandChecks, CommandRequest, Findings } from './command-checks.js';
 import type { LeaderForwarder } from './leader-forwarder.js';
-import { grantsBriefSession } from './lease-checks.js';
 import { LogBudget, type Sender } from './log-budget.js';
 import { maskBug } from './masked-replies.js';
 import { createOutOfOrderError } from './session-sequencer.js';

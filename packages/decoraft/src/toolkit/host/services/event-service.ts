@@ -120,7 +120,7 @@ export class EventService {
     const foreign = findForeignSessionError(node.cluster, call);
     if (foreign) throw foreign;
     if (!node.replica.sessions.get(session)) await node.reads.linearize('round', call);
-    node.replica.features.ownership.assertReady(session);
+    node.replica.assertReady(session);
     assertOwnSession(node.replica, session, call);
     getSession(node, session);
   }

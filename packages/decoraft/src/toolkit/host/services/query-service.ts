@@ -4,7 +4,6 @@ import {
   countOutcomeBytes,
   decodeQuery,
   encodeResponse,
-  isChildGroup,
   MAX_PART_BYTES,
   type Outcome,
   type QueryRequest,
@@ -175,16 +174,7 @@ export class QueryService implements Duty {
   #waitForEntries(node: RaftNode, request: QueryRequest, call: CallContext): Promise<void> | undefined {
     assertSameCluster(node, request);
     node.verification.assertUsable();
-    // Until its first snapshot, a new replica of a part looks like a whole group without entities.
-    if (!node.replica.features.ownership.isChild && isChildGroup(this.#host.group))
-      throw createRefusal(
-        'Unavailable',
-        `this node has not received the group ${this.#host.group} yet; retry`,
-      );
-    if (!node.replica.features.ownership.isReady) {
-      const message = `the split that creates ${this.#host.group} has not finished; retry`;
-      throw createRefusal('Unavailable', message, { isImporting: true });
-    }
+    node.replica.assertReadable(this.#host.group);
     const { consistency } = request;
     if (consistency === 'local') return undefined;
     this.assertCurrent(node);

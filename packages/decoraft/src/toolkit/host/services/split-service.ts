@@ -29,9 +29,6 @@ export class SplitService {
     const node = getStartedNode(this.#host);
     await this.#queries.waitUntilFresh(node, { ...readFreshness(new ByteReader(payload)), calls: [] }, call);
     await node.snapshots.whenRestored();
-    const { appliedIndex: index, features, messages } = node.replica;
-    const info = features.ownership.describe();
-    const queues = [messages.progress, ...info.queues];
-    return encodeValue({ ...info, cluster: node.cluster, index, queues } satisfies SplitInfo);
+    return encodeValue({ ...node.replica.describeSplit(), cluster: node.cluster } satisfies SplitInfo);
   }
 }

@@ -72,7 +72,7 @@ export class AdminService extends OperatorService {
   /** Changes the limits of what the group keeps for its clients. Omitted limits stay unchanged. */
   @rpc async configure(limits: Partial<GroupLimits>): Promise<void> {
     const { leader } = this.request;
-    leader.replica.features.ownership.assertRoot('have its own limits');
+    leader.replica.assertRoot('have its own limits');
     await leader.proposer.proposeOwn({
       kind: 'configure',
       onlyFirst: false,
@@ -108,7 +108,7 @@ export class AdminService extends OperatorService {
   /** While upgrades are held, all machines keep their releases, so that a new build can still be rolled back. */
   @rpc async setUpgradesHeld(isHeld: boolean): Promise<void> {
     const { leader } = this.request;
-    leader.replica.features.ownership.assertRoot('hold upgrades');
+    leader.replica.assertRoot('hold upgrades');
     await leader.proposer.proposeOwn({ kind: 'hold-upgrades', isHeld });
   }
 
@@ -153,7 +153,7 @@ export class AdminService extends OperatorService {
    */
   @rpc async removeMachine(name: string): Promise<void> {
     const { request } = this;
-    request.leader.replica.features.ownership.assertRoot('remove machines');
+    request.leader.replica.assertRoot('remove machines');
     await request.propose({ kind: 'remove-machine', name });
     request.audit(`an operator has removed machine ${name} with its data`);
   }
@@ -164,7 +164,7 @@ export class AdminService extends OperatorService {
    */
   @rpc async reuseMachine(name: string): Promise<void> {
     const { request } = this;
-    request.leader.replica.features.ownership.assertRoot('reuse machines');
+    request.leader.replica.assertRoot('reuse machines');
     await request.propose({ kind: 'reuse-machine', name });
     request.audit(`an operator has allowed a new machine ${name}`);
   }

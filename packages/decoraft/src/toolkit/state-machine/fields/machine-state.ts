@@ -132,7 +132,7 @@ export function restoreMachineState(machine: NamedMachine, state: Readonly<Field
   rebuildIndexes(machine);
 }
 
-/** Only Decoraft's own machines have such indexes: see `replica/machines/without-rollback.ts`. */
+/** Only Decoraft's own machines have such indexes: see `machines/without-rollback.ts`. */
 function rebuildIndexes({ instance, name }: NamedMachine): void {
   try {
     (instance as { $rebuildIndexes?(): void }).$rebuildIndexes?.();

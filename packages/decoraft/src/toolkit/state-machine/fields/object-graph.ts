@@ -247,7 +247,7 @@ export function replaceTail(array: unknown[], start: number, tail: readonly unkn
 /** The key of an access that concerns a whole object. */
 export const ALL_KEYS = Symbol('decoraft.allKeys');
 
-/** Receives the writes of an undo log, before they happen. See `replica/live/reads.ts`. */
+/** Receives the writes of an undo log, before they happen. See `live/reads.ts`. */
 export interface WriteObserver {
   write(target: object, key: unknown): void;
   /**

@@ -16,7 +16,7 @@ export const VERSION_1 = {
 
   commands: { createRandom },
 
-  /** Whether a new group adds an offset to the indexes that it shows: see `replica/common/index-offset.ts`. */
+  /** Whether a new group adds an offset to the indexes that it shows: see `replica/index-offset.ts`. */
   founding: { offsetsIndexes: false },
 
   /** Whether an import can store collections, messages and the like: see `ImportedWhole`. */
@@ -116,7 +116,7 @@ export const VERSION_1 = {
     modestFraction: 0.001,
   },
 
-  /** See `replica/messages/ranges.ts`. */
+  /** See `messages/ranges.ts`. */
   ranges: {
     /** The work of all ranges at one entry, counted in commands. A client's command waits for about one such round. */
     roundBudget: 32,
@@ -154,7 +154,7 @@ export const VERSION_1 = {
     stopsAt: { client: 1, message: 2, timer: 2, lightMessage: 3, cleanup: 4 },
     /** A message is light if it is among the first of its chain, and adds at most this for each KiB that it has. */
     light: { hops: 4, bytes: 4 * KIB, messages: 4, others: 1 },
-    /** See `replica/execution/debts.ts`. */
+    /** See `quotas/debts.ts`. */
     debts: {
       /** The multiple of a quota above which a user can start no more messages of each kind: see `getShortOverdraft`. */
       stopsAt: { ordinary: 1, empty: 2, harmless: 2.5 },

@@ -17,14 +17,17 @@ import {
 } from '../../rows/index.js';
 import { Digest } from '../fields/digest.js';
 import { ACCESS } from '../fields/read-trace.js';
-import type { RegisteredMachine } from '../replica/machines/registration.js';
-import type { MigrationStep } from '../replica/machines/row-migration.js';
-import type { VersionedMachine } from '../replica/machines/versioned-machine.js';
-import type { ReplicaContext } from '../replica/registry/replica-context.js';
+import type { RegisteredMachine } from '../machines/registration.js';
+import type { MigrationStep } from '../machines/row-migration.js';
+import type { VersionedMachine } from '../machines/versioned-machine.js';
+import type { ReplicaContext } from '../registry/replica-context.js';
 import type { Semantics } from '../semantics/versions.js';
 import { decodeDirectory, Directories, type Directory, needsRow } from './directory.js';
 import { BLOCKED, GARBAGE, isOwner, readEntityKey } from './keys.js';
 import { createSummary, getConstruction } from './summary.js';
+import type { CursorKey } from './cursors.js';
+
+export type StoreContext = ReplicaContext & { readonly cursorKey: CursorKey };
 
 /** The first scan of a smaller table caches all of it anyway. */
 const LARGE_TABLE_ROWS = 128;
@@ -36,7 +39,7 @@ export interface RowListeners {
 
 /** The stored tables and indexes of one machine, across its entities. Runs no code of the user. */
 export class MachineStore {
-  readonly core: ReplicaContext;
+  readonly core: StoreContext;
   readonly id: MachineId;
   readonly listeners: RowListeners;
   /** Reads rows without making a running live query depend on them. */
@@ -45,7 +48,7 @@ export class MachineStore {
   summary = createSummary();
   readonly #rows: MachineRows;
 
-  constructor(core: ReplicaContext, id: MachineId, listeners: RowListeners) {
+  constructor(core: StoreContext, id: MachineId, listeners: RowListeners) {
     const rows = core.rows.forMachine(id);
     this.core = core;
     this.id = id;

@@ -23,7 +23,7 @@ import {
 } from '../../rows/index.js';
 import { initialRows } from '../fields/table-fields.js';
 import type { Digest } from '../fields/digest.js';
-import type { RegisteredMachine } from '../replica/machines/registration.js';
+import type { RegisteredMachine } from '../machines/registration.js';
 import type { Directory, TableHead } from './directory.js';
 import { findKeyStart, VALUES } from './keys.js';
 import type { MachineStore } from './machine-store.js';

@@ -3,20 +3,20 @@ import { ANONYMOUS, copyPrincipal, DecoraftError, type LoggedPrincipal, NO_BYTES
 import { isBriefSession, type Operation, type OperationId, type SessionId } from '../../protocol/index.js';
 import type { CommandContext, Running } from '../api/machine.js';
 import { Digest } from '../fields/digest.js';
-import type { CommandCause, Message } from '../replica/common/delivery.js';
-import type { Shortage } from '../replica/common/shortage.js';
-import type { CommandPosition } from '../replica/common/position.js';
-import type { NotifyingCommand } from '../replica/events/bind-events.js';
-import { subscriptionKey } from '../replica/events/event-keys.js';
-import type { CommandMethod, InstanceCall } from '../replica/execution/command-method.js';
-import type { ObstructedCommand } from '../replica/execution/obstacles.js';
-import type { OpenTables } from '../replica/execution/open-tables.js';
-import { Requests } from '../replica/execution/requests.js';
-import type { UserCall } from '../replica/execution/user-calls.js';
-import type { BoundOperation } from '../replica/registry/operation.js';
+import type { CommandCause, Message } from '../entry/delivery.js';
+import type { Shortage } from '../entry/shortage.js';
+import type { CommandPosition } from '../entry/position.js';
+import type { NotifyingCommand } from '../events/bind-events.js';
+import { subscriptionKey } from '../events/event-keys.js';
+import type { CommandMethod, InstanceCall } from '../instances/command-method.js';
+import type { ObstructedCommand } from '../quotas/obstacles.js';
+import type { OpenTables } from '../instances/open-tables.js';
+import { Requests } from './requests.js';
+import type { UserCall } from '../supervision/user-calls.js';
+import type { BoundOperation } from '../instances/operation.js';
 import type { Semantics } from '../semantics/versions.js';
-import type { RegisteredMachine } from '../replica/machines/registration.js';
-import type { CommandMeter } from '../replica/registry/seams.js';
+import type { RegisteredMachine } from '../machines/registration.js';
+import type { CommandMeter } from '../seams/seams.js';
 import { RowChanges } from '../store/row-changes.js';
 import type { CommandGroup } from './group.js';
 import { type ProtectedFields, UNPROTECTED } from './protect-fields.js';
@@ -156,7 +156,7 @@ export class Command implements ObstructedCommand, InstanceCall, UserCall {
     return (this.#context ??= createContext(this));
   }
 
-  /** False for a command that cannot roll back, which the leader has checked: see `host/services/lease-checks.ts`. */
+  /** False for a command that cannot roll back, which the leader has checked: see `lease-checks.ts`. */
   get isInBriefSession(): boolean {
     return this.session !== undefined && isBriefSession(this.session) && this.canRollBack;
   }

@@ -1,10 +1,10 @@
 import type { MachineId } from '../../protocol/index.js';
-import type { Subscriptions } from '../replica/events/subscriptions.js';
-import type { MachineViews } from '../replica/execution/machine-views.js';
-import type { RegisteredMachine } from '../replica/machines/registration.js';
-import type { PinnedCode } from '../replica/registry/pinned-code.js';
-import type { Features } from '../replica/registry/seams.js';
-import type { Timers } from '../replica/timers/timers.js';
+import type { Subscriptions } from '../events/subscriptions.js';
+import type { MachineViews } from '../machines/machine-views.js';
+import type { RegisteredMachine } from '../machines/registration.js';
+import type { PinnedCode } from '../registry/pinned-code.js';
+import type { Features } from '../seams/seams.js';
+import type { Timers } from '../timers/timers.js';
 import type { EntityStores, StoringGroup } from '../store/entities/entity-stores.js';
 import type { Receivers } from './receivers.js';
 

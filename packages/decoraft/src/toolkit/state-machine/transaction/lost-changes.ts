@@ -1,7 +1,7 @@
 /** The errors of a command that changes the copy of a row. `store/row-watch.ts` has the rules. */
 import { readUserValue } from '../../base/index.js';
 import { findBug, WRITES_FROZEN } from '../fields/bugs.js';
-import { toRejection } from '../replica/registry/operation.js';
+import { toRejection } from '../instances/operation.js';
 import type { Command } from './command.js';
 
 /**

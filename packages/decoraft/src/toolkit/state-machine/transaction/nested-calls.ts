@@ -35,12 +35,12 @@ import { runProbed } from '../realm/probes.js';
 import { findRealm, runInContext } from '../realm/realm.js';
 import { createQuerySources, type EntityCaller, type RefTarget, type Sources } from '../realm/sources.js';
 import { ABORTED } from '../fields/undo-log.js';
-import { detachError } from '../replica/common/entry-result.js';
-import type { LiveRun, PartRunner } from '../replica/live/live-run.js';
-import { demand } from '../replica/execution/obstacles.js';
-import type { RegisteredMachine } from '../replica/machines/registration.js';
-import type { BoundOperation } from '../replica/registry/operation.js';
-import type { RuleRunner } from '../replica/registry/seams.js';
+import { detachError } from '../entry/entry-result.js';
+import type { LiveRun, PartRunner } from '../live/live-run.js';
+import { demand } from '../quotas/obstacles.js';
+import type { RegisteredMachine } from '../machines/registration.js';
+import type { BoundOperation } from '../instances/operation.js';
+import type { RuleRunner } from '../seams/seams.js';
 import { copyAgain, copyValue } from '../fields/copy-value.js';
 import {
   encodeArguments,
@@ -52,7 +52,7 @@ import {
 } from './nested-requests.js';
 import { assertReachesEntity, assertReachesIndex, type PartitionedCaller } from './partitions.js';
 import { type ChangeObservers, memoizeOutcome } from './protect-fields.js';
-import { type InstanceReader, readInstance } from '../replica/execution/read-instance.js';
+import { type InstanceReader, readInstance } from '../instances/read-instance.js';
 import { type CallSite, refuseCall } from './receivers.js';
 import { type CallContext, getSources } from '../realm/context.js';
 import { createFieldsContext } from '../fields/structured-clone.js';

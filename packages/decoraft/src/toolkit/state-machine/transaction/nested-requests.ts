@@ -2,11 +2,11 @@
 import { bytesToKey, keyToBytes, type Principal } from '../../base/index.js';
 import type { IndexRange } from '../../protocol/index.js';
 import type { ValueCodec } from '../api/machine.js';
-import type { Part } from '../replica/live/memos.js';
-import { getAudience } from '../replica/live/viewpoint.js';
-import type { RegisteredMachine } from '../replica/machines/registration.js';
-import type { BoundOperation } from '../replica/registry/operation.js';
-import type { AccessRequest } from '../replica/registry/seams.js';
+import type { Part } from '../live/memos.js';
+import { getAudience } from '../live/viewpoint.js';
+import type { RegisteredMachine } from '../machines/registration.js';
+import type { BoundOperation } from '../instances/operation.js';
+import type { AccessRequest } from '../seams/seams.js';
 
 /** A call that its caller may make, with checked arguments. */
 export interface Request {

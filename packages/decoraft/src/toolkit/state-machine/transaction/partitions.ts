@@ -3,8 +3,8 @@
  * so a mistake fails in the first test. See `protocol/partitions.ts`.
  */
 import { findIndexPartition, getPartition, hasPartitions, isLocalIndex } from '../../protocol/index.js';
-import type { RegisteredMachine } from '../replica/machines/registration.js';
-import type { BoundOperation } from '../replica/registry/operation.js';
+import type { RegisteredMachine } from '../machines/registration.js';
+import type { BoundOperation } from '../instances/operation.js';
 import { refuseCall } from './receivers.js';
 
 export interface PartitionedCaller {

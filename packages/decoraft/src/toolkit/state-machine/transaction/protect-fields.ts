@@ -9,10 +9,10 @@ import { Checkpoint, type WriteObserver } from '../fields/object-graph.js';
 import type { ProxyCache } from '../fields/proxies/proxy-cache.js';
 import { UndoLog } from '../fields/undo-log.js';
 import { digestFields } from '../fields/value-digest.js';
-import type { RegisteredMachine } from '../replica/machines/registration.js';
-import type { CopyOnWrite } from '../replica/execution/machine-views.js';
-import type { CommandMeter } from '../replica/registry/seams.js';
-import type { WriteSet } from '../replica/live/reads.js';
+import type { RegisteredMachine } from '../machines/registration.js';
+import type { CopyOnWrite } from '../machines/machine-views.js';
+import type { CommandMeter } from '../seams/seams.js';
+import type { WriteSet } from '../live/reads.js';
 
 /** The parts of a node that follow the changes of a single machine. */
 export interface ChangeObservers {

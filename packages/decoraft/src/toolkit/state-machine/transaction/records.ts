@@ -1,8 +1,8 @@
 /** Adds instances to a command. Only the commit changes the header of an entity's record. */
 import type { SessionId } from '../../protocol/index.js';
 import { hashKey } from '../fields/read-trace.js';
-import type { InstanceCall } from '../replica/execution/command-method.js';
-import { type Entries, NO_ENTRIES } from '../replica/common/stored-entries.js';
+import type { InstanceCall } from '../instances/command-method.js';
+import { type Entries, NO_ENTRIES } from '../store/stored-entries.js';
 import type { Entity } from '../store/entities/entity.js';
 import type { EntityStore } from '../store/entities/entity-store.js';
 import { MeteredCommand } from '../store/entities/meter.js';

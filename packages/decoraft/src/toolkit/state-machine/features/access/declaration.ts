@@ -3,7 +3,7 @@ import { DecoraftError, isPublic, isTrusted } from '../../../base/index.js';
 import { isIndex } from '../../../protocol/index.js';
 import { isEntities } from '../../api/entities.js';
 import type { StateMachine } from '../../api/machine.js';
-import { getOperations } from '../../replica/machines/definition.js';
+import { getOperations } from '../../machines/definition.js';
 
 const ADVICE =
   "write `static override readonly access = 'owner'` in the class if the key is the ID of the user; " +

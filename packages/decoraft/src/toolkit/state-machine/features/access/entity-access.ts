@@ -14,13 +14,13 @@ import {
   type SubscribeProposal,
 } from '../../../protocol/index.js';
 import { getRoles } from '../../api/decorators.js';
-import { AccessUndeclared } from '../../replica/execution/replies.js';
-import { CallFailed, describeRule } from '../../replica/execution/user-calls.js';
-import { parseEventPrefix } from '../../replica/events/event-keys.js';
-import type { Subscription } from '../../replica/events/topic.js';
-import type { RegisteredMachine } from '../../replica/machines/registration.js';
+import { AccessUndeclared } from '../../supervision/replies.js';
+import { CallFailed, describeRule } from '../../supervision/user-calls.js';
+import { parseEventPrefix } from '../../events/event-keys.js';
+import type { Subscription } from '../../events/topic.js';
+import type { RegisteredMachine } from '../../machines/registration.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
-import type { AccessRequest, ReplicaFeature, Guard, RuleRunner } from '../../replica/registry/seams.js';
+import type { AccessRequest, ReplicaFeature, Guard, RuleRunner } from '../../seams/seams.js';
 import { assertAccessDeclared, getAccess } from './declaration.js';
 import type { Root } from '../../transaction/nested-calls.js';
 import { admitsEverybody, findRefusal } from './verdict.js';

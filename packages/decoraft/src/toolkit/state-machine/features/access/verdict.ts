@@ -22,8 +22,8 @@ import {
 import { findIndexPartition, isNotReady, isEntityMissing, type Operation } from '../../../protocol/index.js';
 import { findIndexTag } from '../../api/decorators.js';
 import type { StateMachine } from '../../api/machine.js';
-import type { FindObserver } from '../../replica/registry/machine-dispatcher.js';
-import type { AccessRequest, RuleRunner } from '../../replica/registry/seams.js';
+import type { FindObserver } from '../../registry/machine-dispatcher.js';
+import type { AccessRequest, RuleRunner } from '../../seams/seams.js';
 import { reportBug } from '../../fields/bugs.js';
 import { WriteRefused } from '../../fields/read-only/read-only-run.js';
 import { getAccess } from './declaration.js';

@@ -1,8 +1,8 @@
 import type { ComparisonProposal, StateCheckProposal } from '../../../protocol/index.js';
-import type { Section } from '../../replica/common/sections.js';
+import type { Section } from '../../sections/sections.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
-import type { EntryHandlers, ReplicaFeature } from '../../replica/registry/seams.js';
-import type { ReplicaView } from '../../replica/snapshot/replica-view.js';
+import type { EntryHandlers, ReplicaFeature } from '../../seams/seams.js';
+import type { ReplicaView } from '../../snapshot/replica-view.js';
 import { Comparisons } from './comparisons.js';
 
 /**

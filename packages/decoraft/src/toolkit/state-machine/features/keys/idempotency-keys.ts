@@ -21,7 +21,7 @@ import {
 } from '../../../protocol/index.js';
 import { cmd } from '../../api/decorators.js';
 import { StateMachine, type ValueCodec } from '../../api/machine.js';
-import { defineOperations } from '../../replica/machines/definition.js';
+import { defineOperations } from '../../machines/definition.js';
 import type { Semantics } from '../../semantics/versions.js';
 
 /** The memory of a key in addition to its texts. */

@@ -11,18 +11,12 @@ import {
   readKeyedCall,
   type SessionId,
 } from '../../../protocol/index.js';
-import type { CommandPosition } from '../../replica/common/position.js';
-import { SUSPENDED, toErrorOutcome } from '../../replica/common/entry-result.js';
-import type { RegisteredMachine } from '../../replica/machines/registration.js';
+import type { CommandPosition } from '../../entry/position.js';
+import { SUSPENDED, toErrorOutcome } from '../../entry/entry-result.js';
+import type { RegisteredMachine } from '../../machines/registration.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
-import type {
-  CheckContext,
-  GroupTable,
-  ReplicaFeature,
-  Holder,
-  SystemCalls,
-} from '../../replica/registry/seams.js';
-import { needsLease } from '../../replica/sessions/sessions.js';
+import type { CheckContext, GroupTable, ReplicaFeature, Holder, SystemCalls } from '../../seams/seams.js';
+import { needsLease } from '../../sessions/sessions.js';
 import { createKeysTable } from './keys-table.js';
 import { KeptKeys, MAX_TRIVIAL_RESULT_BYTES } from './idempotency-keys.js';
 

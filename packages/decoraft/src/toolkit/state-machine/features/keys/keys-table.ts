@@ -1,6 +1,6 @@
 /** The idempotency keys in a dump. A caller that repeats its request after a move must receive the first outcome. */
 import { bytesToKey, DecoraftError, isErrorCode, keyToBytes } from '../../../base/index.js';
-import type { GroupTable } from '../../replica/registry/seams.js';
+import type { GroupTable } from '../../seams/seams.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
 import type { Kept, KeptKeys } from './idempotency-keys.js';
 

@@ -11,12 +11,12 @@ import {
   resetMachineState,
   restoreMachineState,
 } from '../../fields/machine-state.js';
-import type { CommandPosition } from '../../replica/common/position.js';
-import { parseEventPrefix } from '../../replica/events/event-keys.js';
-import type { RegisteredMachine } from '../../replica/machines/registration.js';
-import { callHook } from '../../replica/registry/operation.js';
+import type { CommandPosition } from '../../entry/position.js';
+import { parseEventPrefix } from '../../events/event-keys.js';
+import type { RegisteredMachine } from '../../machines/registration.js';
+import { callHook } from '../../instances/operation.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
-import type { Timer } from '../../replica/timers/timers.js';
+import type { Timer } from '../../timers/timers.js';
 import { areEqualValues, checkImportedData, getNextTimerId, toTimer } from './imported-data.js';
 import type { ImportTargetMachine } from './intervention.js';
 

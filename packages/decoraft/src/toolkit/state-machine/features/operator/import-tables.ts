@@ -9,10 +9,10 @@ import {
   POSITIONS_TABLE,
   STEPS_TABLE,
 } from '../../../protocol/index.js';
-import type { Message } from '../../replica/common/delivery.js';
-import { MAX_ERROR_LENGTH } from '../../replica/messages/capacity.js';
-import { shorten } from '../../replica/messages/selection.js';
-import type { GroupTable } from '../../replica/registry/seams.js';
+import type { Message } from '../../entry/delivery.js';
+import { MAX_ERROR_LENGTH } from '../../messages/capacity.js';
+import { shorten } from '../../messages/selection.js';
+import type { GroupTable } from '../../seams/seams.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
 import { copyLoggedPrincipal, readImportedCall } from './imported-data.js';
 import { findActivated } from './intervention.js';

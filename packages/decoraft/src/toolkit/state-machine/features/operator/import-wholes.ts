@@ -25,9 +25,9 @@ import {
   type SessionId,
 } from '../../../protocol/index.js';
 import { decodeState } from '../../fields/decoder.js';
-import type { CommandPosition } from '../../replica/common/position.js';
-import type { Section } from '../../replica/common/sections.js';
-import type { GroupTable, ReplicaFeature } from '../../replica/registry/seams.js';
+import type { CommandPosition } from '../../entry/position.js';
+import type { Section } from '../../sections/sections.js';
+import type { GroupTable, ReplicaFeature } from '../../seams/seams.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
 import { ImportedCollection } from './import-collection.js';
 import { findActivatedId, findImportTarget, UPGRADE_UNFINISHED } from './intervention.js';

@@ -9,10 +9,10 @@ import {
   type ImportStatus,
 } from '../../../protocol/index.js';
 import type { ValueCodec } from '../../api/machine.js';
-import type { EditedInstance } from '../../replica/execution/command-method.js';
-import type { ActivatedOperations } from '../../replica/machines/machine-versions.js';
-import type { RegisteredMachine } from '../../replica/machines/registration.js';
-import type { Timer, TimerStore } from '../../replica/timers/timers.js';
+import type { EditedInstance } from '../../instances/command-method.js';
+import type { ActivatedOperations } from '../../machines/machine-versions.js';
+import type { RegisteredMachine } from '../../machines/registration.js';
+import type { Timer, TimerStore } from '../../timers/timers.js';
 import { decodeState } from '../../fields/decoder.js';
 import { copyGraph } from '../../fields/object-graph.js';
 import { areEqualValues, toTimer } from './imported-data.js';

@@ -31,8 +31,8 @@ import {
 } from '../../../protocol/index.js';
 import { hashUtf8 } from '../../../rows/index.js';
 import type { ValueCodec } from '../../api/machine.js';
-import type { ActivatedOperations } from '../../replica/machines/machine-versions.js';
-import { getUnusedTimerId, MAX_TIMER_ID, type Timer } from '../../replica/timers/timers.js';
+import type { ActivatedOperations } from '../../machines/machine-versions.js';
+import { getUnusedTimerId, MAX_TIMER_ID, type Timer } from '../../timers/timers.js';
 import { decodeState } from '../../fields/decoder.js';
 import { encodeState } from '../../fields/encoder.js';
 

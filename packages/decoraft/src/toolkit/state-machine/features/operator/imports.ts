@@ -37,27 +37,16 @@ import {
   SKIP_ERASED,
 } from '../../../protocol/index.js';
 import { getRunning } from '../../api/machine.js';
-import type { Address } from '../../replica/common/delivery.js';
-import type { CommandPosition } from '../../replica/common/position.js';
-import { createSection, type Section } from '../../replica/common/sections.js';
-import type { EditedInstance } from '../../replica/execution/command-method.js';
-import { decodeCall, getOperation } from '../../replica/machines/decode-call.js';
-import {
-  DERIVED_REASON,
-  hasDerivedEntities,
-  isDerived,
-  writeOriginal,
-} from '../../replica/registry/derived.js';
-import type { CallTable, RegisteredMachine } from '../../replica/machines/registration.js';
-import type {
-  CheckContext,
-  GroupTable,
-  ReplicaFeature,
-  FirstUse,
-  SystemCalls,
-} from '../../replica/registry/seams.js';
+import type { Address } from '../../entry/delivery.js';
+import type { CommandPosition } from '../../entry/position.js';
+import { createSection, type Section } from '../../sections/sections.js';
+import type { EditedInstance } from '../../instances/command-method.js';
+import { decodeCall, getOperation } from '../../machines/decode-call.js';
+import { DERIVED_REASON, hasDerivedEntities, isDerived, writeOriginal } from '../../registry/derived.js';
+import type { CallTable, RegisteredMachine } from '../../machines/registration.js';
+import type { CheckContext, GroupTable, ReplicaFeature, FirstUse, SystemCalls } from '../../seams/seams.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
-import type { TimerStore } from '../../replica/timers/timers.js';
+import type { TimerStore } from '../../timers/timers.js';
 import { Entity } from '../../store/entities/entity.js';
 import { createMessagesTable, createPositionsTable, STEPS } from './import-tables.js';
 import { WholeImports } from './import-wholes.js';

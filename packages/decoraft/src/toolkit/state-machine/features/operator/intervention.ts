@@ -8,11 +8,11 @@ import {
   type Outcome,
   type SessionId,
 } from '../../../protocol/index.js';
-import { toErrorOutcome } from '../../replica/common/entry-result.js';
-import type { CommandPosition } from '../../replica/common/position.js';
-import { decodeCall, getOperation } from '../../replica/machines/decode-call.js';
-import type { ActivatedOperations } from '../../replica/machines/machine-versions.js';
-import type { CallTable, RegisteredMachine } from '../../replica/machines/registration.js';
+import { toErrorOutcome } from '../../entry/entry-result.js';
+import type { CommandPosition } from '../../entry/position.js';
+import { decodeCall, getOperation } from '../../machines/decode-call.js';
+import type { ActivatedOperations } from '../../machines/machine-versions.js';
+import type { CallTable, RegisteredMachine } from '../../machines/registration.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
 
 export const UPGRADE_UNFINISHED =

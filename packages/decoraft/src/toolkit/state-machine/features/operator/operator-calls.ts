@@ -22,17 +22,17 @@ import {
   type SessionId,
   toJson,
 } from '../../../protocol/index.js';
-import { decodeCall, getOperation } from '../../replica/machines/decode-call.js';
-import { DERIVED_REASON, isDerived, writeOriginal } from '../../replica/registry/derived.js';
-import type { CommandMethod } from '../../replica/execution/command-method.js';
-import { toErrorOutcome } from '../../replica/common/entry-result.js';
-import type { CallTable, RegisteredMachine } from '../../replica/machines/registration.js';
+import { decodeCall, getOperation } from '../../machines/decode-call.js';
+import { DERIVED_REASON, isDerived, writeOriginal } from '../../registry/derived.js';
+import type { CommandMethod } from '../../instances/command-method.js';
+import { toErrorOutcome } from '../../entry/entry-result.js';
+import type { CallTable, RegisteredMachine } from '../../machines/registration.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
-import type { CheckContext, ReplicaFeature, FirstUse, SystemCalls } from '../../replica/registry/seams.js';
+import type { CheckContext, ReplicaFeature, FirstUse, SystemCalls } from '../../seams/seams.js';
 import { authorizeOperator, findActivatedId, findWriteObstacle, runIntervention } from './intervention.js';
-import { ShortageError } from '../../replica/common/shortage.js';
+import { ShortageError } from '../../entry/shortage.js';
 import { ValueSlot } from './value-slot.js';
-import type { Address } from '../../replica/common/delivery.js';
+import type { Address } from '../../entry/delivery.js';
 import { CallContext } from '../../realm/context.js';
 import { runInContext } from '../../realm/realm.js';
 import { PROCESS_SOURCES } from '../../realm/sources.js';

@@ -18,7 +18,7 @@ import {
   toObjectSchema,
 } from '../../../protocol/index.js';
 import type { AnyTable } from '../../api/table.js';
-import { toRejection } from '../../replica/registry/operation.js';
+import { toRejection } from '../../instances/operation.js';
 import type { Semantics } from '../../semantics/versions.js';
 import { getTable } from '../../fields/table-fields.js';
 

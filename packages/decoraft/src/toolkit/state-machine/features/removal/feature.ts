@@ -12,11 +12,11 @@
  */
 import { DecoraftError } from '../../../base/index.js';
 import type { MachineContents, MachineId, MachineRemovalProposal } from '../../../protocol/index.js';
-import { createSection } from '../../replica/common/sections.js';
-import { createRemovedError, type Removal } from '../../replica/registry/machine-registry.js';
-import type { ActivatedOperations } from '../../replica/machines/machine-versions.js';
+import { createSection } from '../../sections/sections.js';
+import { createRemovedError, type Removal } from '../../registry/machine-registry.js';
+import type { ActivatedOperations } from '../../machines/machine-versions.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
-import type { EntryHandlers, ReplicaFeature } from '../../replica/registry/seams.js';
+import type { EntryHandlers, ReplicaFeature } from '../../seams/seams.js';
 import type { Semantics } from '../../semantics/versions.js';
 
 interface SavedState {

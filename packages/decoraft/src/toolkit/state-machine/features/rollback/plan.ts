@@ -27,17 +27,17 @@ import {
   type RollbackStep,
   SEMANTICS_MACHINE,
 } from '../../../protocol/index.js';
-import { getDefinition } from '../../replica/machines/definition.js';
+import { getDefinition } from '../../machines/definition.js';
 import {
   type ActivatedOperations,
   listFields,
   markRollback,
   toActivatedOperations,
   toDefinition,
-} from '../../replica/machines/machine-versions.js';
-import { type DeployedRelease, toDeployedRelease } from '../../replica/machines/release-history.js';
+} from '../../machines/machine-versions.js';
+import { type DeployedRelease, toDeployedRelease } from '../../machines/release-history.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
-import { getMainTable } from '../../replica/machines/staged-releases.js';
+import { getMainTable } from '../../machines/staged-releases.js';
 
 export interface PlannedSwitch {
   readonly step: RollbackStep;

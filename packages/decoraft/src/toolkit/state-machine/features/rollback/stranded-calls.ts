@@ -6,11 +6,11 @@ import {
   type MachineId,
   type StrandedCalls,
 } from '../../../protocol/index.js';
-import { decodeCall } from '../../replica/machines/decode-call.js';
-import { type ActivatedOperations, toActivatedOperations } from '../../replica/machines/machine-versions.js';
-import { getKind } from '../../replica/messages/message.js';
+import { decodeCall } from '../../machines/decode-call.js';
+import { type ActivatedOperations, toActivatedOperations } from '../../machines/machine-versions.js';
+import { getKind } from '../../messages/message.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
-import type { Timer } from '../../replica/timers/timers.js';
+import type { Timer } from '../../timers/timers.js';
 
 interface EntityTimers {
   scanTimers(): Iterable<readonly (Timer & { readonly key: string })[]>;

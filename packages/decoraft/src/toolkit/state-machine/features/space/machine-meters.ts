@@ -11,14 +11,14 @@
  */
 import { ByteReader, ByteWriter, getMachineQuota, getUser, Ledger } from '../../../base/index.js';
 import { isSystemMachine, type MachineId, readMany } from '../../../protocol/index.js';
-import type { GroupLedger } from '../../replica/messages/group-ledger.js';
-import type { RegisteredMachine } from '../../replica/machines/registration.js';
-import { claimsRoom } from '../../replica/machines/without-rollback.js';
-import type { PausableWork } from '../../replica/common/pausable.js';
+import type { GroupLedger } from '../../messages/group-ledger.js';
+import type { RegisteredMachine } from '../../machines/registration.js';
+import { claimsRoom } from '../../machines/without-rollback.js';
+import type { PausableWork } from '../../entry/pausable.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
-import type { BegunCommand, CommandMeter, ReplicaFeature, Holder } from '../../replica/registry/seams.js';
-import { type Holding, ShortageError } from '../../replica/common/shortage.js';
-import { assertUncorrupted, type Section, type SectionData } from '../../replica/common/sections.js';
+import type { BegunCommand, CommandMeter, ReplicaFeature, Holder } from '../../seams/seams.js';
+import { type Holding, ShortageError } from '../../entry/shortage.js';
+import { assertUncorrupted, type Section, type SectionData } from '../../sections/sections.js';
 import { getFields } from '../../fields/machine-state.js';
 import { weighInSteps, weighState } from '../../fields/memory.js';
 import type { UndoLog } from '../../fields/undo-log.js';

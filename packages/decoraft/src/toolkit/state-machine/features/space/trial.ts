@@ -21,11 +21,11 @@
  */
 import { hasCode, type Principal, unreachable } from '../../../base/index.js';
 import { type Call, IMPORT_MACHINE, type SessionId } from '../../../protocol/index.js';
-import { type BoundOperation, describeCommand } from '../../replica/registry/operation.js';
-import type { CommandPosition } from '../../replica/common/position.js';
+import { type BoundOperation, describeCommand } from '../../instances/operation.js';
+import type { CommandPosition } from '../../entry/position.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
 import type { KeyedCommands } from '../keys/keyed-commands.js';
-import type { RegisteredMachine } from '../../replica/machines/registration.js';
+import type { RegisteredMachine } from '../../machines/registration.js';
 import { weighAtOnce } from './machine-meters.js';
 import { GrowthObserver } from './growth.js';
 import { Command, type InstanceChange } from '../../transaction/command.js';

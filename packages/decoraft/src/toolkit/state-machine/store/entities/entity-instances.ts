@@ -1,8 +1,8 @@
-import type { Instances } from '../../replica/registry/instances.js';
+import type { Instances } from '../../instances/instances.js';
 import { EntityRanges } from './entity-ranges.js';
 import { EntityVisit } from './entity-visit.js';
 import type { EntityStore } from './entity-store.js';
-import type { ReplicaContext } from '../../replica/registry/replica-context.js';
+import type { ReplicaContext } from '../../registry/replica-context.js';
 import type { TableStores } from '../tables/table-stores.js';
 
 /** A machine with one instance per key. */

@@ -1,20 +1,22 @@
 import type { MachineId } from '../../../protocol/index.js';
-import type { Instances } from '../../replica/registry/instances.js';
-import type { VersionedMachine } from '../../replica/machines/versioned-machine.js';
-import type { PausableWork } from '../../replica/common/pausable.js';
+import type { Instances } from '../../instances/instances.js';
+import type { VersionedMachine } from '../../machines/versioned-machine.js';
+import type { PausableWork } from '../../entry/pausable.js';
 import { createEntityInstances } from './entity-instances.js';
 import { type EntityGroup, EntityStore } from './entity-store.js';
-import type { ReplicaContext } from '../../replica/registry/replica-context.js';
+import type { StoreContext } from '../machine-store.js';
 import type { TableStores } from '../tables/table-stores.js';
 import type { EntityIndexes } from '../indexes/entity-indexes.js';
-import type { Messages } from '../../replica/messages/messages.js';
-import type { GroupLedger } from '../../replica/messages/group-ledger.js';
+import type { Messages } from '../../messages/messages.js';
+import type { MessageRunner } from '../../messages/runner.js';
+import type { GroupLedger } from '../../messages/group-ledger.js';
 
 const MAX_NAMED_KEYS = 20;
 
-export interface StoringGroup extends ReplicaContext {
+export interface StoringGroup extends StoreContext {
   readonly indexes: EntityIndexes;
   readonly messages: Messages;
+  readonly messageRunner: MessageRunner;
   readonly quotas: GroupLedger;
   readonly tables: TableStores;
 }
@@ -55,11 +57,11 @@ export class EntityStores {
   }
 
   *fireTimers(limit: number): PausableWork {
-    const { calls, messages, quotas, time } = this.#core;
+    const { calls, messageRunner, messages, quotas, time } = this.#core;
     for (const [machine, store] of this.stores) {
       if (!messages.takesTimers(machine)) continue;
       for (const timer of store.takeDue(time, limit, (principal) => quotas.takesTimer(principal))) {
-        yield* calls.step(() => messages.fire(timer, timer.key));
+        yield* calls.step(() => messageRunner.fire(timer, timer.key));
         yield;
       }
     }

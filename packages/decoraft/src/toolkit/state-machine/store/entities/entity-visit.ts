@@ -1,5 +1,5 @@
-import type { RegisteredMachine } from '../../replica/machines/registration.js';
-import type { Visit } from '../../replica/registry/instances.js';
+import type { RegisteredMachine } from '../../machines/registration.js';
+import type { Visit } from '../../instances/instances.js';
 import type { Entity } from './entity.js';
 import type { EntityStore } from './entity-store.js';
 

@@ -2,13 +2,13 @@ import { assertInvariant, getUser, type RowKey, runUserCode } from '../../../bas
 import type { MachineId, TimerId } from '../../../protocol/index.js';
 import { type CompactBytes, compactBytes, expandBytes, RowSource } from '../../../rows/index.js';
 import { setKey, type StateMachine } from '../../api/machine.js';
-import { type CommandCause, getAllowance, weighCall } from '../../replica/common/delivery.js';
-import { listDeletedFields, migrateState, type StoredFields } from '../../replica/machines/migration.js';
-import { type RegisteredMachine } from '../../replica/machines/registration.js';
-import type { MigrationStep } from '../../replica/machines/row-migration.js';
-import type { VersionedMachine } from '../../replica/machines/versioned-machine.js';
-import type { Shortage } from '../../replica/common/shortage.js';
-import type { Timer, TimerStore } from '../../replica/timers/timers.js';
+import { type CommandCause, getAllowance, weighCall } from '../../entry/delivery.js';
+import { listDeletedFields, migrateState, type StoredFields } from '../../machines/migration.js';
+import { type RegisteredMachine } from '../../machines/registration.js';
+import type { MigrationStep } from '../../machines/row-migration.js';
+import type { VersionedMachine } from '../../machines/versioned-machine.js';
+import type { Shortage } from '../../entry/shortage.js';
+import type { Timer, TimerStore } from '../../timers/timers.js';
 import {
   copyFields,
   encodeMachineState,
@@ -17,14 +17,14 @@ import {
 } from '../../fields/machine-state.js';
 import { type Preview, weighState } from '../../fields/memory.js';
 import { hideTables } from '../../fields/table-fields.js';
-import { findDeclaredOwner } from '../../replica/timers/attribution.js';
+import { findDeclaredOwner } from '../../timers/attribution.js';
 import { listWriters } from './meter.js';
 import { Footprint, TIMER_BYTES } from './footprint.js';
 import { decodeRecord, encodeRecord, type EntityHeader, type EntityTimer, NONE } from './record.js';
 import { type Indexed, toIndexed } from './rows.js';
 import type { SemanticsSource } from '../../semantics/versions.js';
 import { findRealm, runPure } from '../../realm/realm.js';
-import { bindEvents } from '../../replica/events/bind-events.js';
+import { bindEvents } from '../../events/bind-events.js';
 
 /** The members of `EntityStore` that its entities use. */
 interface Store extends SemanticsSource {

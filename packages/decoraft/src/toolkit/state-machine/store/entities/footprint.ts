@@ -1,5 +1,5 @@
 import type { CompactBytes, RowSource } from '../../../rows/index.js';
-import type { RegisteredMachine } from '../../replica/machines/registration.js';
+import type { RegisteredMachine } from '../../machines/registration.js';
 import { weighState } from '../../fields/memory.js';
 import { getTable } from '../../fields/table-fields.js';
 import type { EntityHeader } from './record.js';

@@ -8,15 +8,15 @@ import { type ByteReader, type ByteWriter, getUser } from '../../../base/index.j
 import { readMany } from '../../../protocol/index.js';
 import type { Preview } from '../../fields/memory.js';
 import type { UndoLog } from '../../fields/undo-log.js';
-import { assertEntityFits, getMaxPieceBytes } from '../../replica/execution/pieces.js';
-import { type Caller, findCallOwner } from '../../replica/timers/attribution.js';
-import type { ObstructedCommand } from '../../replica/execution/obstacles.js';
-import { type Entries, weighEntries } from '../../replica/common/stored-entries.js';
-import type { OpenTables } from '../../replica/execution/open-tables.js';
-import type { GroupLedger } from '../../replica/messages/group-ledger.js';
-import { type Shortage, ShortageError, type Usage } from '../../replica/common/shortage.js';
-import { weighCall } from '../../replica/common/delivery.js';
-import type { Timer } from '../../replica/timers/timers.js';
+import { assertEntityFits, getMaxPieceBytes } from '../../quotas/pieces.js';
+import { type Caller, findCallOwner } from '../../timers/attribution.js';
+import type { ObstructedCommand } from '../../quotas/obstacles.js';
+import { type Entries, weighEntries } from '../stored-entries.js';
+import type { OpenTables } from '../../instances/open-tables.js';
+import type { GroupLedger } from '../../messages/group-ledger.js';
+import { type Shortage, ShortageError, type Usage } from '../../entry/shortage.js';
+import { weighCall } from '../../entry/delivery.js';
+import type { Timer } from '../../timers/timers.js';
 import type { Semantics } from '../../semantics/versions.js';
 
 /** Stands for all principals without quotas. */

@@ -1,7 +1,7 @@
 import { compareText } from '../../../base/index.js';
 import { type Fields, getFields, isState } from '../../fields/machine-state.js';
-import { migrateState } from '../../replica/machines/migration.js';
-import { type RegisteredMachine } from '../../replica/machines/registration.js';
+import { migrateState } from '../../machines/migration.js';
+import { type RegisteredMachine } from '../../machines/registration.js';
 import type { EntityStore, ScannedRecord } from './entity-store.js';
 
 /** The data of an instance, as its queries would see it. */

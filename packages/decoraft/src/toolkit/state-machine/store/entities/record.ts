@@ -6,7 +6,7 @@ import {
   type TimerId,
   writePrincipal,
 } from '../../../protocol/index.js';
-import { type Entries, readEntries, writeEntries } from '../../replica/common/stored-entries.js';
+import { type Entries, readEntries, writeEntries } from '../stored-entries.js';
 import { type Meter, readMeter, writeMeter } from './meter.js';
 
 /** A timer of one entity. Its arguments start with the key. */
@@ -47,7 +47,7 @@ export interface EntityHeader {
   owner: string | undefined;
   /** Set while an import has only stored some parts of the entity: see `ImportedPart`. */
   awaitedLink: string | undefined;
-  /** The number of the latest range that had arrived when the entity was created: see `replica/messages/ranges.ts`. */
+  /** The number of the latest range that had arrived when the entity was created: see `messages/ranges.ts`. */
   createdAfterRange: number;
   /** The numbers of the ranges of indexes that have reached the entity. The next range removes those that have ended. */
   reachedBy: readonly number[];

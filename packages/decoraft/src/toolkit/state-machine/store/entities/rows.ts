@@ -16,7 +16,7 @@ import {
 } from '../keys.js';
 import { type EntityHeader, getNextDueMs, NONE } from './record.js';
 import { compareUsage } from './meter.js';
-import type { Usage } from '../../replica/common/shortage.js';
+import type { Usage } from '../../entry/shortage.js';
 
 const USAGE_BYTES = 24;
 const USAGE_RANGE = toPrefixRange(USAGE);

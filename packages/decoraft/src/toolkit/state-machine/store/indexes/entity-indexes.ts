@@ -10,7 +10,7 @@
  */
 import { DecoraftError } from '../../../base/index.js';
 import { hasPartitions, isIndex, type MachineId } from '../../../protocol/index.js';
-import type { RegisteredMachine } from '../../replica/machines/registration.js';
+import type { RegisteredMachine } from '../../machines/registration.js';
 import type { MachineStore } from '../machine-store.js';
 import { MachineIndexes } from './machine-indexes.js';
 

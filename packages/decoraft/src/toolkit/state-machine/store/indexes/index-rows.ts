@@ -21,7 +21,7 @@ import {
   type RowKey,
 } from '../../../base/index.js';
 import { encodePrefix, hasNullPart, listPrefixes, toPrefixRange } from '../../../rows/index.js';
-import type { Entries, StoredEntry } from '../../replica/common/stored-entries.js';
+import type { Entries, StoredEntry } from '../stored-entries.js';
 import { DUPLICATE, ENTRY, ENTRY_FAILURE, PREFIX_COUNT, UNBUILT } from '../keys.js';
 import type { Draft } from '../row-changes.js';
 

@@ -6,7 +6,7 @@ import type { RowKey } from '../../../base/index.js';
 import { formatRowKey } from '../../../protocol/index.js';
 import { decodeKey, encodeText, hasNullPart } from '../../../rows/index.js';
 import { initialRows } from '../../fields/table-fields.js';
-import type { Entries } from '../../replica/common/stored-entries.js';
+import type { Entries } from '../stored-entries.js';
 import { FAILED, type Index } from './index-rows.js';
 
 /** These limits keep the list of duplicates within the 64 KiB of a stored entry. */

@@ -11,10 +11,10 @@ import {
   type OperationTable,
   type PartPage,
 } from '../../../protocol/index.js';
-import type { RegisteredMachine } from '../../replica/machines/registration.js';
-import type { ReplicaContext } from '../../replica/registry/replica-context.js';
+import type { RegisteredMachine } from '../../machines/registration.js';
+import type { ReplicaContext } from '../../registry/replica-context.js';
 import { encodeText, toPrefixRange } from '../../../rows/index.js';
-import type { Entries } from '../../replica/common/stored-entries.js';
+import type { Entries } from '../stored-entries.js';
 import { COVERAGE, DUPLICATE, ENTRY } from '../keys.js';
 import type { MachineStore } from '../machine-store.js';
 import { Draft, RowChanges } from '../row-changes.js';
@@ -22,7 +22,7 @@ import { createIndexId, selectEntries, FAILED, IndexRows, type IndexSet, toIndex
 import { type CheckedIndex, checkInitialRows } from './initial-rows.js';
 import { OpenIndex } from './open-index.js';
 import { type EntityIndex, runIndexMethods } from './read-entry.js';
-import type { StagedMachine } from '../../replica/machines/staged-releases.js';
+import type { StagedMachine } from '../../machines/staged-releases.js';
 
 const stagedByMachine = new WeakMap<StagedMachine, readonly EntityIndex[]>();
 

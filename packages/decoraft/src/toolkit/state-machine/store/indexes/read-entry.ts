@@ -7,12 +7,12 @@ import {
 } from '../../../base/index.js';
 import { getPartition } from '../../../protocol/index.js';
 import { encodeKey, encodeKeys, encodePrefix } from '../../../rows/index.js';
-import type { ReplicaContext } from '../../replica/registry/replica-context.js';
-import { type InstanceReader, readInstance } from '../../replica/execution/read-instance.js';
-import { getMachineMember } from '../../replica/registry/operation.js';
-import type { RegisteredMachine } from '../../replica/machines/registration.js';
+import type { ReplicaContext } from '../../registry/replica-context.js';
+import { type InstanceReader, readInstance } from '../../instances/read-instance.js';
+import { getMachineMember } from '../../instances/operation.js';
+import type { RegisteredMachine } from '../../machines/registration.js';
 import { WriteRefused } from '../../fields/read-only/read-only-run.js';
-import { type Entries, NO_ENTRIES, type StoredEntry } from '../../replica/common/stored-entries.js';
+import { type Entries, NO_ENTRIES, type StoredEntry } from '../stored-entries.js';
 import { reportBug } from '../../fields/bugs.js';
 import { findRealm, runInContext } from '../../realm/realm.js';
 import { runProbed } from '../../realm/probes.js';

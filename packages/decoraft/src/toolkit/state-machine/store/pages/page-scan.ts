@@ -24,7 +24,7 @@ import { MAX_PAGE_BYTES, type PageEnd } from '../../../protocol/index.js';
 import { encodePrefix, type KeySpace, type MachineRow, toRowRange } from '../../../rows/index.js';
 import { getSources } from '../../realm/context.js';
 import type { Draft } from '../row-changes.js';
-import type { ListCursors } from '../../replica/common/cursors.js';
+import type { ListCursors } from '../cursors.js';
 import { Intersection } from './intersection.js';
 
 export type PageRange = KeyRange<OrderedKey, string> & PageRequest & PageSearch;

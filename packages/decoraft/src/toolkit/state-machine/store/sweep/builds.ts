@@ -12,8 +12,8 @@
  */
 import { ByteReader, ByteWriter } from '../../../base/index.js';
 import { compareKeys, type IndexBuild, type MachineId } from '../../../protocol/index.js';
-import type { PausableWork } from '../../replica/common/pausable.js';
-import type { Section } from '../../replica/common/sections.js';
+import type { PausableWork } from '../../entry/pausable.js';
+import type { Section } from '../../sections/sections.js';
 import type { Index } from '../indexes/index-rows.js';
 import type { CheckedIndex } from '../indexes/initial-rows.js';
 import { getStagedTables, listCheckedIndexes } from '../tables/table-indexes.js';

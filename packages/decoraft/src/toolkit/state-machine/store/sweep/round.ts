@@ -1,6 +1,6 @@
 import type { MachineId } from '../../../protocol/index.js';
-import type { PausableWork } from '../../replica/common/pausable.js';
-import type { ReplicaContext } from '../../replica/registry/replica-context.js';
+import type { PausableWork } from '../../entry/pausable.js';
+import type { ReplicaContext } from '../../registry/replica-context.js';
 import type { EntityStore } from '../entities/entity-store.js';
 import type { TableStores } from '../tables/table-stores.js';
 

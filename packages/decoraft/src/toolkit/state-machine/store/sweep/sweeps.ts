@@ -12,9 +12,9 @@
  */
 import { ByteReader, ByteWriter } from '../../../base/index.js';
 import { isTableIndexPart, type MachineId } from '../../../protocol/index.js';
-import type { PausableWork } from '../../replica/common/pausable.js';
-import type { Section } from '../../replica/common/sections.js';
-import type { ActivatedOperations } from '../../replica/machines/machine-versions.js';
+import type { PausableWork } from '../../entry/pausable.js';
+import type { Section } from '../../sections/sections.js';
+import type { ActivatedOperations } from '../../machines/machine-versions.js';
 import type { IndexBuilds } from './builds.js';
 import { type Pass, runRound, type SweptGroup } from './round.js';
 

@@ -1,8 +1,8 @@
 import { carryFields } from '../../../protocol/index.js';
 import { getTable, initialRows } from '../../fields/table-fields.js';
-import type { OpenTables } from '../../replica/execution/open-tables.js';
-import type { RegisteredMachine } from '../../replica/machines/registration.js';
-import { listConversions, type MigrationStep } from '../../replica/machines/row-migration.js';
+import type { OpenTables } from '../../instances/open-tables.js';
+import type { RegisteredMachine } from '../../machines/registration.js';
+import { listConversions, type MigrationStep } from '../../machines/row-migration.js';
 import type { Directory, TableHead } from '../directory.js';
 import { toTablePrefix } from '../keys.js';
 import type { MachineStore } from '../machine-store.js';

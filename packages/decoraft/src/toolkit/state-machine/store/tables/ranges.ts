@@ -22,7 +22,7 @@ import type { TablePage } from '../../api/table.js';
 import { listIndexKeys } from '../../fields/table-fields.js';
 import type { Index } from '../indexes/index-rows.js';
 import { ENTRY, VALUES } from '../keys.js';
-import { ListCursors } from '../../replica/common/cursors.js';
+import { ListCursors } from '../cursors.js';
 import { type PageRange, PageScan, type PageSource, takePredicate } from '../pages/page-scan.js';
 import { readContent, type RowContent } from './row-content.js';
 import type { TableRows } from './table-rows.js';

@@ -6,7 +6,7 @@ import { DecoraftError, getErrorMessageWithoutCode, rethrowFault, type RowKey } 
 import { getRangeAfter, type MachineRow, toPrefixRange } from '../../../rows/index.js';
 import { reportBug } from '../../fields/bugs.js';
 import { encodeRow } from '../../fields/table-fields.js';
-import type { CallFailed } from '../../replica/execution/user-calls.js';
+import type { CallFailed } from '../../supervision/user-calls.js';
 import { UNBUILT, VALUES } from '../keys.js';
 import { decodeStoredRow, readContent } from './row-content.js';
 import { formatEncodedKey, type TableRows } from './table-rows.js';

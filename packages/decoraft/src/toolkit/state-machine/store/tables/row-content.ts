@@ -10,7 +10,7 @@ import { decodeKey, type MachineRow, type RowDecoder } from '../../../rows/index
 import { decodeState } from '../../fields/decoder.js';
 import { weighState } from '../../fields/memory.js';
 import { copyTree, getTreeKind, type TreeKind } from '../../fields/frozen-trees.js';
-import { type Entries, readEntries, writeEntries } from '../../replica/common/stored-entries.js';
+import { type Entries, readEntries, writeEntries } from '../stored-entries.js';
 import { findKeyStart } from '../keys.js';
 
 /** One row of a table. It lists its index entries, so deleting the row needs none of the user's index functions. */

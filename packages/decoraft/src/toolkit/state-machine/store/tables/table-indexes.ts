@@ -1,8 +1,8 @@
 /** The indexes that the active class of a machine declares for its tables, and those that a staged release adds. */
 import { carryFields, toTableIndexPart } from '../../../protocol/index.js';
 import { getConstraints, getTable } from '../../fields/table-fields.js';
-import type { RegisteredMachine } from '../../replica/machines/registration.js';
-import type { StagedMachine } from '../../replica/machines/staged-releases.js';
+import type { RegisteredMachine } from '../../machines/registration.js';
+import type { StagedMachine } from '../../machines/staged-releases.js';
 import { createIndexId, type Index, type IndexSet, toIndexSet } from '../indexes/index-rows.js';
 import type { CheckedIndex } from '../indexes/initial-rows.js';
 import type { MachineStore } from '../machine-store.js';

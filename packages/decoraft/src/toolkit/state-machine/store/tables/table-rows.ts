@@ -6,13 +6,8 @@ import { findReachable, isNeverFrozen, isReference } from '../../fields/object-g
 import { type EncodedRow, encodeRow, getTable } from '../../fields/table-fields.js';
 import { getContext } from '../../realm/context.js';
 import { getRules } from '../../realm/realm.js';
-import {
-  type Entries,
-  NO_ENTRIES,
-  type StoredEntry,
-  weighEntries,
-} from '../../replica/common/stored-entries.js';
-import { listConversions } from '../../replica/machines/row-migration.js';
+import { type Entries, NO_ENTRIES, type StoredEntry, weighEntries } from '../stored-entries.js';
+import { listConversions } from '../../machines/row-migration.js';
 import type { TableHead } from '../directory.js';
 import {
   FAILED,

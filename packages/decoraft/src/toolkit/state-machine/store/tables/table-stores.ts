@@ -25,15 +25,14 @@
  */
 import { ByteReader, ByteWriter, DecoraftError } from '../../../base/index.js';
 import { type MachineId, readMany } from '../../../protocol/index.js';
-import type { Section, SectionContext, SectionData } from '../../replica/common/sections.js';
-import { CallFailed } from '../../replica/execution/user-calls.js';
-import { type ActivatedOperations, toActivatedOperations } from '../../replica/machines/machine-versions.js';
-import type { RegisteredMachine } from '../../replica/machines/registration.js';
-import type { VersionedMachine } from '../../replica/machines/versioned-machine.js';
-import type { ReplicaContext } from '../../replica/registry/replica-context.js';
+import type { Section, SectionContext, SectionData } from '../../sections/sections.js';
+import { CallFailed } from '../../supervision/user-calls.js';
+import { type ActivatedOperations, toActivatedOperations } from '../../machines/machine-versions.js';
+import type { RegisteredMachine } from '../../machines/registration.js';
+import type { VersionedMachine } from '../../machines/versioned-machine.js';
 import { initialRows } from '../../fields/table-fields.js';
 import { listInitialDuplicates } from '../indexes/initial-rows.js';
-import { MachineStore, type RowListeners } from '../machine-store.js';
+import { MachineStore, type RowListeners, type StoreContext } from '../machine-store.js';
 import type { RowChanges } from '../row-changes.js';
 import { getConstruction, getOldestVersion, readSummary, type Summary, writeSummary } from '../summary.js';
 import { createReader } from './row-content.js';
@@ -56,7 +55,7 @@ export class TableStores {
   };
   /** Set by `decoraft history replay`, which shows the rows that each command has changed. */
   beforeRowChange: RowListeners['beforeRowChange'];
-  readonly #core: ReplicaContext;
+  readonly #core: StoreContext;
   /**
    * Sorted by machine ID. A replica also creates an empty store for a machine that only its own build has, so
    * replicated state must only depend on {@link listUsed}.
@@ -65,7 +64,7 @@ export class TableStores {
   /** The earliest log time of the next round. 0 after the last round, so that new work starts at once. */
   #nextRoundMs = 0;
 
-  constructor(core: ReplicaContext) {
+  constructor(core: StoreContext) {
     this.#core = core;
   }
 

@@ -1,0 +1,39 @@
+/**
+ * Removes the undeclared properties from all that leaves a machine: results, events and the values of indexes. The
+ * compiler accepts a `User` as an `Omit<User, 'passwordHash'>`, so the type alone would not keep the hash on the node.
+ *
+ * Results and events enter the digest of calls, and the state of other machines. So a release with rules before
+ * version 3 keeps all properties, and the types are always those of the running release.
+ */
+import { type DropOptions, dropUndeclared, type Operation, type Schema } from '../../protocol/index.js';
+import { getRules } from '../realm/realm.js';
+import type { RegisteredMachine } from './registration.js';
+
+const PLAIN: DropOptions = { takesNaN: true };
+const WITH_PROXIES: DropOptions = { takesNaN: true, copiesAll: true };
+
+export const trimsOutput = ({ instance }: RegisteredMachine): boolean => getRules(instance) >= 3;
+
+/** Returns `value`, or a copy that may share parts with it. Runs the getters of the value. */
+export function trimOutput(machine: RegisteredMachine, schema: Schema, value: unknown): unknown {
+  return trimsOutput(machine) ? dropUndeclared(schema, machine.types, value, PLAIN) : value;
+}
+
+/** Like {@link trimOutput}, for a value of a running command. The copy spares the encoder the proxies of the undo log. */
+export function trimCommandOutput(machine: RegisteredMachine, schema: Schema, value: unknown): unknown {
+  if (typeof value !== 'object' || !trimsOutput(machine)) return value;
+  return dropUndeclared(schema, machine.types, value, WITH_PROXIES);
+}
+
+/** Trims the parameters that a command passes to an event, without the key of the entity. */
+export function trimEventParameters(
+  machine: RegisteredMachine,
+  { parameters, rest }: Operation,
+  values: readonly unknown[],
+): readonly unknown[] {
+  const first = machine.hasKeys ? 1 : 0;
+  return values.map((value, at) => {
+    const parameter = parameters[first + at] ?? rest;
+    return parameter ? trimCommandOutput(machine, parameter.schema, value) : value;
+  });
+}
