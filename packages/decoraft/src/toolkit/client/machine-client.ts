@@ -24,7 +24,7 @@ import type { LiveQueries, LiveQuery } from './reads/live-query.js';
 type BoundMethod = ((...args: unknown[]) => unknown) & {
   client?: object & { live?: Record<string, unknown> };
   operation?: string;
-  /** Set for the event of a service, and for an index, whose `client` only has the live queries. */
+  /** Set for service events, which have no `client`, and for indexes, whose `client` only has `live`. */
   cluster?: Cluster;
 };
 
@@ -87,23 +87,21 @@ export function findCluster(method: (...args: never[]) => unknown): Cluster | un
   return client instanceof MachineClient ? describeCall(client, operation!).cluster : cluster;
 }
 
-/** Returns the connection and options of a client, and its call of an operation without arguments. */
+/** Returns a client's connection and options, and a call of its operation `name` with no arguments. */
 export let describeCall: (
   client: MachineClient,
   name: string,
 ) => { cluster: Cluster; call: MachineCall; options: CallOptions };
 
-/**
- * The base class of generated clients. Their methods are bound, so `boards.move` can be passed as a function.
- */
+/** The base class of generated clients. Their methods are bound: `boards.move` works as a plain function. */
 export abstract class MachineClient {
-  /** The text of the generated table, which nodes compare with theirs. Hand-written clients have none. */
+  /** The generated table of operations, which nodes compare with theirs. Hand-written clients have none. */
   protected static readonly table: string | undefined = undefined;
 
   protected readonly cluster: Cluster;
   protected readonly machineName: string;
   protected readonly options: CallOptions;
-  /** The arguments before those of each call: the key of an entity. `undefined` for a single machine. */
+  /** Prepended to the arguments of each call: the key of an entity. `undefined` for a single machine. */
   #leading: readonly string[] | undefined;
   #live: object | undefined;
 

@@ -197,7 +197,7 @@ export class ServiceCalls implements ServiceCaller {
     decode: (payload: Uint8Array) => Item,
   ): Promise<AsyncIterable<Item>> {
     const { clock, contracts } = this.#options;
-    // A subscription has no effect that a second one would repeat, and its time limit only covers its start.
+    // Subscribing twice is harmless. A subscription's time limit only covers its start: see `EventFeed`.
     const isRepeatable = request.kind === 'subscription';
     const { metadata } = request.options;
     const timeoutMs = isRepeatable ? Infinity : (request.options.timeoutMs ?? Infinity);
@@ -233,7 +233,7 @@ export class ServiceCalls implements ServiceCaller {
   #findConnected(call: ServiceCall): Route | undefined {
     const { locator, nodes } = this.#options;
     if (locator) return nodes.findConnected(locator.getAddress());
-    // Built-in services describe a node.
+    // Built-in services report on the node that runs them, so only call the configured addresses.
     return nodes.findForService(isBuiltInService(getServiceName(call)) ? 'configured' : 'all');
   }
 
@@ -274,8 +274,8 @@ function getServiceIds({ method, service }: ServiceCall): {
 }
 
 /**
- * Converts an error of a call. Names a service or method that the server lacks, of which it has only the ID. Never
- * tells the caller to repeat a method that may have run.
+ * Converts an error for the caller. Adds the name of a missing service or method, because the server only has
+ * its ID. Removes the advice to retry if the method may have run.
  */
 function toServiceError(thrown: unknown, call: ServiceCall, isRepeatable = false): DecoraftError {
   const error = DecoraftError.from(thrown);
@@ -325,7 +325,7 @@ class ArgumentStream {
     return this.#thrown ? this.#thrown.reason : toServiceError(thrown, this.#call);
   }
 
-  /** Returns the payloads for one attempt. A channel only starts to read them when the node has granted credit. */
+  /** Returns the payloads for one attempt. The channel reads none until the node grants stream credit. */
   async *encode(args: CallArguments): AsyncGenerator<Uint8Array, void> {
     this.isRead = true;
     let count = 0;
@@ -340,7 +340,7 @@ class ArgumentStream {
     try {
       return args.encodeItem(item, number);
     } catch (thrown) {
-      // The method has started. The channel would report this error as a cancellation.
+      // Keep this error for the caller: the channel only reports a cancellation. The method has started.
       if (thrown instanceof DecoraftError && thrown.code === 'SchemaMismatch')
         this.#thrown = { reason: toServiceError(amendError(thrown, { mayHaveHappened: true }), this.#call) };
       throw thrown;
@@ -367,7 +367,10 @@ interface ServiceStreamOptions {
   readonly signal: AbortSignal | undefined;
   /** Aborted when the connection is closed. */
   readonly closed: AbortSignal;
-  /** Makes the call and returns its items; aborting `ended` ends them. Passes `Epoch.ended` to `endAtReset`. */
+  /**
+   * Makes the call and returns its items; aborting `ended` ends them. Calls `endAtReset` with a signal that
+   * aborts when the connection's user or cluster changes.
+   */
   readonly begin: (ended: AbortSignal, endAtReset: (reset: AbortSignal) => void) => Promise<unknown>;
 }
 
@@ -389,13 +392,13 @@ class ServiceStream implements AsyncIterator<unknown, undefined> {
     try {
       const items = await (this.#items ??= this.#begin());
       const result = await waitForItem(items.next());
-      // The item may have waited in a buffer since the time of the former user.
+      // If the user or the cluster has changed, do not deliver an item that was buffered before the change.
       this.#reset?.throwIfAborted();
       if (!result.done) return { done: false, value: result.value };
       this.#finish();
       return { done: true, value: undefined };
     } catch (thrown) {
-      // The loop has already ended.
+      // The caller has left the loop while this call was pending, so drop the error.
       if (this.#hasEnded) return { done: true, value: undefined };
       this.#finish();
       throw this.#toCallerError(thrown);
@@ -453,13 +456,12 @@ class UnaryCall implements Resolvers<Uint8Array> {
   readonly #call: ServiceCall;
   readonly #request: ClientRequest;
   readonly #resolvers: Resolvers;
-  /** See `Epoch.ended`. */
+  /** Aborts when the connection's user or cluster changes: see `Epoch.ended`. */
   readonly #reset: AbortSignal;
   readonly #source: ArgumentStream | undefined;
   readonly #args: CallArguments;
   readonly #ids: ReturnType<typeof getServiceIds>;
   readonly #deadlineMs: number;
-  /** The routes of all attempts. */
   readonly #routes: Route[] = [];
 
   /** @throws DecoraftError `InvalidArgument` */
@@ -512,7 +514,6 @@ class UnaryCall implements Resolvers<Uint8Array> {
     this.#repeat(reason).catch((thrown: unknown) => this.fail(thrown));
   }
 
-  /** Ends the call with an error. */
   fail(thrown: unknown): void {
     const { signal } = this.#request.options;
     if (signal?.aborted) return this.#resolvers.reject(signal.reason);
@@ -520,10 +521,7 @@ class UnaryCall implements Resolvers<Uint8Array> {
     this.#resolvers.reject(error);
   }
 
-  /**
-   * Repeats a call that had no effect, with the node's contract or on another node. Otherwise rejects with
-   * `reason`.
-   */
+  /** Repeats a call that had no effect: see {@link findNextRoute}. Otherwise rejects with `reason`. */
   async #repeat(reason: unknown): Promise<void> {
     const attempts = { args: this.#args, routes: this.#routes, source: this.#source };
     this.send(await findNextRoute(this.#options, attempts, reason));
@@ -547,10 +545,11 @@ async function findNextRoute(
   reason: unknown,
 ): Promise<Route> {
   const error = DecoraftError.from(reason);
-  // The method may have passed on the refusal of a call that it has made itself.
+  // Never repeat a method that may have run, even if the error is a refusal: it may come from a nested call.
   if (error.mayHaveHappened) throw reason;
   const isAdapted = args.adapt(error);
-  // A node of 1.0.0-rc.6 grants credit before it checks the contract. Then only later calls adapt.
+  // The caller's stream cannot be read twice. A 1.0.0-rc.6 node lets it start before checking the contract;
+  // the adaptation above then only helps later calls.
   if (source?.isRead) throw reason;
   if (isAdapted) return routes.at(-1)!;
   const mayMove = !locator && isRefusal(error);

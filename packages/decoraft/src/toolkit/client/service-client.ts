@@ -48,9 +48,9 @@ function listEvents(text: string | undefined): readonly string[] {
   return methods.filter(({ kind }) => kind === 'sub').map(({ name }) => name);
 }
 
-/** The base class of generated clients of services. Their events are bound, so that `useEvent` can take one. */
+/** The base class of generated service clients. Event methods are bound, to be passed to `useEvent`. */
 export abstract class ServiceClient {
-  /** The text of the generated table, which nodes compare with theirs. Hand-written clients have none. */
+  /** The generated table of methods, which nodes compare with theirs. Hand-written clients have none. */
   protected static readonly table: string | undefined = undefined;
 
   protected readonly host: ServiceTarget;

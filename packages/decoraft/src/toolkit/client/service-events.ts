@@ -1,4 +1,4 @@
-/** Fills a subscription from the stream of a service, and ends it instead of delivering an old backlog. */
+/** Feeds a subscription from a service's stream. Ends the subscription rather than deliver late events. */
 import { amendError, DecoraftError, onAbort, sleep, type StopListening, withTimeout } from '../base/index.js';
 import {
   createSlowSubscriberError,
@@ -17,12 +17,12 @@ import {
 } from './events/subscription.js';
 import type { ServerLocator, ServiceCallsOptions } from './service-calls.js';
 
-/** The stream identifies a subscription. */
+/** A placeholder: each subscription to a service has its own stream, and so needs no ID. */
 const NO_ID = 0 as SubscriptionId;
 const MAX_UNREAD_EVENTS = 1_024;
 /** The clocks of client and server may drift apart by this fraction, without looking like a delay. */
 const MAX_DRIFT = 0.001;
-/** The usual delay of a batch counts as at most this, in case this process has stalled before it read the first. */
+/** Caps the measured latency of the first batch, in case this process stalled before reading it. */
 const MAX_LATENCY_MS = 1_000;
 
 interface EventFeedOptions extends Pick<ServiceCallsOptions, 'clock' | 'closed' | 'cluster' | 'locator'> {
@@ -39,7 +39,7 @@ interface TimedEvent extends QueuedEvent {
 interface Attempt {
   /** Requests the stream, which must end when the signal aborts. */
   readonly open: (ended: AbortSignal) => Promise<AsyncIterable<EventBatch>>;
-  /** See `Epoch.ended`. */
+  /** Aborts when the connection's user or cluster changes: see `Epoch.ended`. */
   readonly reset: AbortSignal;
   /** Limits the wait for the server's confirmation. */
   readonly timeoutMs: number;
@@ -95,12 +95,12 @@ export class EventFeed implements SubscriptionFeed {
     } catch (thrown) {
       stop();
       if (!subscription.hasEnded) throw thrown;
-      // Its owner may have closed it, and a loop that waits for the registration then ends without an error.
+      // The caller may have closed the subscription. Let a loop that awaits the registration end normally.
       subscription.markRegistered(NO_ID);
     }
   }
 
-  /** The end of the subscription cancels its stream, and the server keeps no events. So these have nothing to do. */
+  /** These four do nothing: ending the subscription cancels its stream, and the server keeps no events. */
   async unsubscribe(): Promise<void> {}
   async acknowledge(): Promise<void> {}
   resume(): void {}
@@ -117,10 +117,10 @@ export class EventFeed implements SubscriptionFeed {
     try {
       for await (const batch of batches) {
         const dueMs = this.#measure(batch);
-        // A loop that has stopped reading would otherwise keep a thousand large events.
+        // Also check the oldest unread event, or a consumer that has stopped could hold 1,024 large events.
         this.#assertInTime((subscription.oldestUnread as TimedEvent | undefined)?.dueMs ?? dueMs);
         for (const value of batch.values) {
-          // A burst may fill the queue before a fast loop has had its turn.
+          // A burst can fill the queue even for a fast consumer, so let the consumer run before failing.
           if (subscription.unreadCount >= MAX_UNREAD_EVENTS) await sleep(clock, 0);
           if (subscription.unreadCount >= MAX_UNREAD_EVENTS) throw createSlowSubscriberError(what);
           subscription.push(this.#createEvent(value, dueMs));
@@ -134,7 +134,7 @@ export class EventFeed implements SubscriptionFeed {
     }
   }
 
-  /** Returns the time of this client after which the events of a batch are late. */
+  /** Updates the clock offset. Returns the local monotonic time after which the batch's events are late. */
   #measure({ timeMs }: EventBatch, arrivalMs = this.#options.clock.monotonicMs()): number {
     const driftMs = MAX_DRIFT * (timeMs - this.#batchTimeMs);
     this.#offsetMs = Math.min(this.#offsetMs + driftMs, arrivalMs - timeMs);
@@ -170,7 +170,7 @@ function watchAddress(locator: ServerLocator | undefined, onMoved: () => void): 
     try {
       if (locator.getAddress() === address) return;
     } catch {
-      // The next attempt reports that there is no server.
+      // No server counts as a move. The next attempt to subscribe reports this error.
     }
     onMoved();
   });

@@ -15,14 +15,14 @@ export type Intercept = (
   start: (open: (sink: LiveSink) => RunningQuery) => void,
 ) => Promise<unknown>;
 
-/** The live queries of a connection, by their calls. They outlast a reset, but their values do not. */
+/** The live queries of a connection, by call. A change of user or cluster only drops their values. */
 export class LiveCache {
   readonly #closed: AbortSignal;
   readonly #getGeneration = (): number => this.#generation;
   readonly #active = new Map<string, LiveStore>();
-  /** The oldest first. */
+  /** The stores without subscribers, the oldest first. */
   readonly #idle = new Map<string, LiveStore>();
-  /** Unlike {@link #active}, this also has a store that was evicted and replaced before it got a subscriber. */
+  /** All stores with subscribers. {@link #active} has one per key, but an evicted store may be used again. */
   readonly #subscribed = new Set<LiveStore>();
   /** The live lists with subscribers, and the result of {@link toListKey} for each. */
   readonly #lists = new Map<OptimisticListener, string>();
@@ -72,7 +72,7 @@ export class LiveCache {
   #create(key: string, call: MachineCall, options: CallOptions, intercept: Intercept): LiveStore {
     const { signal } = options;
     let running: RunningQuery | undefined;
-    /** A new array for each period with subscribers. */
+    /** Replaced by each `start` and `stop`, so that late callbacks of an earlier start can be ignored. */
     let cleanUps: (() => void)[] = [];
     const stop = (): void => {
       this.#subscribed.delete(store);

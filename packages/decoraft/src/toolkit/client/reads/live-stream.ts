@@ -49,7 +49,7 @@ import type { LiveSink, RunningQuery } from './live-query.js';
 
 /** The pause before a query that has exceeded a quota is sent again. */
 const REFUSED_RETRY_MS = 2_000;
-/** How long a query may lack a node during a planned move before it is `stale`. */
+/** How long a query stays `live` without a new value after its node has sent the client to another node. */
 const MAX_MOVE_MS = 1_000;
 const BACKOFF = { baseMs: 20, maxMs: 1_000 } as const;
 
@@ -80,7 +80,7 @@ export class LiveStream {
   #lastId = 0;
   #isRunning = false;
   #failures = 0;
-  /** The wait after the open stream breaks: see `LiveOpening`. */
+  /** A random extra wait before a broken stream is reopened: see `LiveOpening.spreadMs`. */
   #returnDelayMs = 0;
   #wake: (() => void) | undefined;
 
@@ -137,14 +137,14 @@ export class LiveStream {
     const { nodes, ports } = this.#caller;
     this.#isRunning = true;
     let previous: string | undefined;
-    /** Set while the queries move at the request of their node. They stay `live` until it fires. */
+    /** Set while the queries change nodes at their node's request. They stay `live` until it fires. */
     let moving: Timer | undefined;
     while (this.#unsent.size > 0) {
       const ended = new AbortController();
       let route: Route | undefined;
       let failure: unknown;
       try {
-        // The leader's address may be the only alternative to a node that keeps failing.
+        // Every fourth attempt goes to the leader, which may be the only alternative to a failing node.
         route = await (this.#failures % 4 === 3
           ? nodes.toLeader(ports.closed)
           : nodes.toRandom(ports, previous, moving !== undefined));
@@ -167,7 +167,7 @@ export class LiveStream {
     this.#isRunning = false;
   }
 
-  /** Returns a timer that marks the queries as stale for which the next node has not sent a value. */
+  /** Leaves the node. The returned timer marks the queries as stale that have no value from the next node. */
   #startMove(route: Route, member: string): Timer {
     const { nodes, ports } = this.#caller;
     nodes.leave(route, member);
@@ -181,7 +181,7 @@ export class LiveStream {
   /** Resolves when the next attempt is due. */
   async #handleFailure(failure: unknown, route: Route | undefined): Promise<void> {
     const { nodes, ports } = this.#caller;
-    // A reset takes the queries away from this stream, so that they do not fail.
+    // If the cluster was replaced, this check moves the queries to a new stream, so they do not fail below.
     if (hasCode(failure, 'ClusterMismatch')) await this.#caller.verifyCluster();
     if (route) nodes.noteError(route.address, getErrorMessage(failure));
     if (route && isOutOfService(failure)) nodes.noteOutOfService(route.address, DecoraftError.from(failure));
@@ -192,7 +192,8 @@ export class LiveStream {
       else fail(watch.store, failure);
     }
     const backoffMs = backoff(this.#failures++, BACKOFF, ports.random);
-    // The other viewers of the node have lost their streams too. A change of the queries ends the extra wait.
+    // All clients of the node have lost their streams, so an extra wait keeps them from returning at once.
+    // Adding or removing a query ends that wait.
     const changed = new AbortController();
     this.#wake = () => changed.abort();
     const removeListener = onAbort(ports.closed, this.#wake);
@@ -227,7 +228,7 @@ export class LiveStream {
   async #sendChanges({ channel }: Route, stream: Uint8Array, signal: AbortSignal): Promise<void> {
     const { nodes, ports, seen, service } = this.#caller;
     const returnDelayMs = ports.random() * decodeLiveOpening(stream).spreadMs;
-    // A new stream would run all queries again, so only the refused request is repeated.
+    // If the node is overloaded, repeat only this request: a new stream would run all queries again.
     const getDelayMs = (thrown: unknown, number: number): number | undefined => {
       const error = DecoraftError.from(thrown);
       const isBusy = error.code === 'Overloaded' && error.retryAfterMs !== undefined;
@@ -243,7 +244,7 @@ export class LiveStream {
       }
       const added: number[] = [];
       const calls: Call[] = [];
-      // Never `local`: another node must not send an older value.
+      // At least `session`: with `local`, the next node could send an older value than the last node did.
       let consistency: Consistency = 'session';
       let bytes = 0;
       for (const watch of this.#unsent) {
@@ -255,7 +256,7 @@ export class LiveStream {
         calls.push(encodeCall(watch.call, watch.args));
         consistency = getStrongerConsistency(consistency, watch.consistency);
       }
-      // Only the leader has a lease.
+      // The stream may go to a follower, and only the leader can serve `lease` reads.
       if (consistency === 'lease') consistency = 'linearizable';
       const query =
         calls.length > 0
@@ -287,7 +288,7 @@ export class LiveStream {
     if (!this.#isRetrying) void this.#probeQuota();
   }
 
-  /** Tries one refused query at a time. Each that the node accepts is followed by two more. */
+  /** Resends one refused query per interval. For each accepted query, `#sendChanges` resends two more. */
   async #probeQuota(): Promise<void> {
     const { clock, closed } = this.#caller.ports;
     this.#isRetrying = true;
@@ -325,7 +326,7 @@ export class LiveStream {
       const moved = this.#router.follow(thrown, watch.call);
       if (moved) watch.call = moved;
       if (moved ?? watch.args.adapt(thrown)) this.#request(watch);
-      // The node sends the result when it has one. If it has refused the query, `#probeQuota` repeats it.
+      // No request is needed: the node sends the result once it is ready, and `#probeQuota` resends refusals.
       else if (isNotReady(thrown) || DecoraftError.from(thrown).nextStep === 'try later')
         watch.store.markStale();
       else fail(watch.store, addOperationNames(thrown, watch.call));

@@ -54,20 +54,18 @@ import {
 
 const QUERY = methodId(GROUP_METHOD.query);
 const NOTHING_SEEN = { cluster: 0, index: 0 };
-/** The most requests in flight that repeat one which an overloaded node has refused. */
+/** The most retries in flight of requests that an overloaded node has refused. */
 const MAX_REPEATS = 16;
 
 interface PendingQuery {
   readonly call: MachineCall;
   readonly args: CallArguments;
   readonly resolvers: Resolvers;
-  /** Set if the last node has a build that cannot run this query. */
+  /** Set if the last node was not ready for this query, or its build cannot run it. */
   refusal: DecoraftError | undefined;
 }
 
-/**
- * Queries of one turn of the event loop with equal options. They share their requests, retries and deadline.
- */
+/** Queries of one event loop turn with equal options. They share their requests, retries and deadline. */
 interface QueryBatch {
   readonly options: CallOptions;
   /** The queries without a result. */
@@ -82,14 +80,12 @@ interface QueryBatch {
   overload?: DecoraftError;
 }
 
-/**
- * Runs queries on machines and status requests to nodes. Neither is logged, so both can be retried freely.
- */
+/** Runs queries on machines and status requests to nodes. Neither is logged, so retries are safe. */
 export class QueryExecutor {
   readonly #caller: GroupCallContext;
   readonly #router: KeyRouter<QueryExecutor>;
   readonly #order: CallOrder;
-  /** The batches of this turn. Only the last one takes more queries. */
+  /** The batches of this event loop turn. Only the last batch takes more queries. */
   readonly #batches: QueryBatch[] = [];
   readonly #repeats = new Semaphore(MAX_REPEATS);
 
@@ -99,13 +95,12 @@ export class QueryExecutor {
     this.#order = order;
   }
 
-  /** Encodes the arguments now, and sends the query after the commands that it must follow. */
+  /** Encodes the arguments now, and sends the query once the earlier commands to its entity have settled. */
   query(call: MachineCall, options: CallOptions, resolvers: Resolvers): void {
     const query = { call, args: createCallArguments(this.#caller, call), resolvers, refusal: undefined };
     this.#order.addQuery(call, options, resolvers, (remaining) => this.#add(query, remaining));
   }
 
-  /** Adds a query to a batch of this turn. */
   #add(query: PendingQuery, options: CallOptions): void {
     const { length } = query.args.bytes;
     let batch = this.#batches.at(-1);
@@ -175,11 +170,11 @@ export class QueryExecutor {
     }
   }
 
-  /** Makes an attempt after an overload. Thousands of waiting queries must not each send a request per backoff. */
+  /** Retries after an overload. Takes a slot first, so that thousands of batches do not all retry at once. */
   async #repeat(batch: QueryBatch, attempt: RetryAttempt): Promise<void> {
     const { clock, closed } = this.#caller.ports;
     const leftMs = attempt.deadlineMs! - clock.monotonicMs();
-    // Just before the deadline, the node would work for a result that comes too late.
+    // Send nothing just before the deadline: the result would come too late, and only add to the load.
     const hasTime = leftMs > (batch.overload?.retryAfterMs ?? 0);
     if (!hasTime || !(await this.#repeats.take(clock, leftMs / 2, attempt.signal))) {
       batch.overloadCount += 1;
@@ -204,7 +199,8 @@ export class QueryExecutor {
       throw new DecoraftError('InvalidArgument', message);
     }
     const observed = readToken === undefined ? NOTHING_SEEN : seen.read(readToken);
-    // An overload must neither move all queries to the leader, nor make the nodes take costly precautions.
+    // Overloads do not count: failures send queries to the leader, and `isRetry` makes nodes run them with
+    // costly protection against crashes.
     const failureCount = attempt.number - batch.overloadCount;
     const send = (route: Route, queries: readonly PendingQuery[]): Promise<BatchResponse> => {
       const payload = encodeQuery({
@@ -307,10 +303,7 @@ function areEqual(one: CallOptions, other: CallOptions): boolean {
   );
 }
 
-/**
- * Whether the node lacks the machine, the query or a parameter. Errors of the query itself are
- * `CommandRejected`.
- */
+/** Whether the node lacks the machine, query or a parameter. A query's own errors are `CommandRejected`. */
 function needsOtherBuild(thrown: unknown): boolean {
   return hasCode(thrown, 'NotFound', 'Unimplemented', 'SchemaMismatch') && !isEntityMissing(thrown);
 }

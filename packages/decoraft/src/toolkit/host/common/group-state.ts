@@ -75,9 +75,9 @@ export class GroupState {
   readonly replica: Replica;
   /** The size of the latest snapshot that was saved or restored, without its rows; 0 before the first. */
   snapshotBytes = 0;
-  /** The size of its rows if it has no files: in memory, or after a restore from a backup. */
+  /** The size of the rows encoded in that snapshot: 0 unless they are in memory or came from a backup. */
   encodedRowBytes = 0;
-  /** The name that a committed entry gives to the cluster, while that entry waits: see {@link noteAddresses}. */
+  /** The cluster ID set by an entry that is committed but not applied yet: see {@link noteAddresses}. */
   nextClusterId: string | undefined;
   #appliedTerm: Term = toTerm(0);
   readonly #views = new Set<GroupStateView>();
@@ -120,7 +120,7 @@ export class GroupState {
     const { context } = decodeConfigurationChange(data);
     if (context.length === 0) return;
     const { clusterId, members } = decodeMembershipUpdate(context);
-    // After `force-new-cluster`, neither clients nor the lost members may find the old cluster here.
+    // Adopt the ID early: after `force-new-cluster`, clients and lost members must not find the old cluster.
     this.nextClusterId = clusterId ?? this.nextClusterId;
     for (const { address, id } of members) this.members.recordAddress(id, address);
   }
@@ -130,15 +130,12 @@ export class GroupState {
     return this.replica.views.needsSettling || this.replica.rows.isFull;
   }
 
-  /**
-   * A view of the current state; `undefined` before the first entry. @throws DecoraftError Like
-   * `Replica.view`.
-   */
+  /** A view of the current state; `undefined` before the first entry. Throws like `Replica.view`. */
   view(): GroupStateView | undefined {
     return this.appliedIndex === 0 ? undefined : this.#createView(this.replica.view());
   }
 
-  /** A view of the state at `index`, whose entry has just been applied and requested a comparison. */
+  /** Returns the view for comparing the replicas, if the entry just applied at `index` requested that. */
   takeCheck(index: number): GroupStateView | undefined {
     const view = this.replica.checks.takeView(index);
     return view && this.#createView(view);
@@ -148,17 +145,17 @@ export class GroupState {
     return this.#views;
   }
 
-  /**
-   * Runs `read` after earlier ones have ended. Each reader of a view needs heap for every object of the
-   * state.
-   */
+  /** Runs one `read` at a time, because each reader of a view needs heap for every object of the state. */
   readInTurn<Result>(read: () => Promise<Result>): Promise<Result> {
     const reading = this.#encoding.then(read);
     this.#encoding = reading.catch(() => undefined);
     return reading;
   }
 
-  /** Makes the next commands cheap while views are open. Apply and restore nothing until it resolves. */
+  /**
+   * Writes buffered rows, and lets open views save the state that commands could change unobserved, so that
+   * the next commands need not. Apply and restore nothing until it resolves.
+   */
   async settleViews(yieldToEventLoop: YieldToEventLoop): Promise<void> {
     await this.replica.rows.drain();
     await this.replica.settleViews(yieldToEventLoop);
@@ -227,9 +224,7 @@ export class GroupState {
     return view;
   }
 
-  /**
-   * Called for every entry, so that a server added and removed within one batch is still recorded as removed.
-   */
+  /** Runs per entry, so that a server added and removed within one batch is still recorded as removed. */
   #updateMembers({ data }: Entry): void {
     const change = decodeConfigurationChange(data);
     const before = this.#configuration;
@@ -318,14 +313,13 @@ export class GroupStateView {
     return this.#replica.rows;
   }
 
-  /** Resolves when the view is no longer read. */
   get closed(): Promise<void> {
     return this.#closed.promise;
   }
 
   /**
-   * The data of a snapshot. Can be read once; stopping early closes the view. Ends only if the data is
-   * readable.
+   * The data of a snapshot. Can be read once; stopping early closes the view. Throws instead of ending if the
+   * data could not be restored.
    *
    * @throws DecoraftError Like `ReplicaView.chunks` and `verifySnapshot`; `InvalidArgument` if the view is
    *   closed early without a reason.

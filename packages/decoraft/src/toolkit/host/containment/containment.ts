@@ -45,7 +45,7 @@ import { hasProposal, Settlement } from './settlement.js';
 const LARGE_FACTOR = 10;
 /** The multiple of the time limit for a call that an unreachable leader may have acknowledged. */
 const LONG_TRY_FACTOR = 3;
-/** A record that is younger than this at the start is that of the last process, and has not been reported yet. */
+/** At startup, a stored fault younger than this counts as new: the last process has not reported it. */
 const RESTART_MS = 60_000;
 
 const WAIT: Decision = { kind: 'wait' };
@@ -58,7 +58,7 @@ export interface ContainmentOptions extends Omit<InquiriesOptions, 'promises' | 
   readonly fail: (error: unknown) => void;
 }
 
-/** The inputs of a local call, and the index of the state that it reads. */
+/** The inputs of a call outside the log, such as a query, and the index of the state that it reads. */
 interface LocalInput {
   readonly user: string;
   readonly index: number;
@@ -79,7 +79,7 @@ type RunningCall = { readonly call: UserCall } & (
   | { readonly kind: 'local'; readonly input: LocalInput | undefined; readonly run: LimitedRun }
 );
 
-/** Two calls of one user may be different parts of one request, such as its schema and its query. */
+/** Whether another user made the same call. Calls of one user may be different steps of one request. */
 const differsOnlyInUser = (left: LocalInput, right: LocalInput | undefined): boolean =>
   left.index === right?.index &&
   left.user !== right.user &&
@@ -91,18 +91,21 @@ export class Containment implements CallSupervisor {
   readonly inquiries: Inquiries;
   readonly quarantine: Quarantine;
   readonly faults: FaultLog;
-  /** The last applied index that does not separate a call from its verdict. A backup may end there. */
+  /** The last applied index where a backup may end: no call up to it has its verdict in a later entry. */
   completeIndex: number;
   readonly #options: ContainmentOptions;
   readonly #settlement = new Settlement();
   readonly #promises: Promises;
   /** The end of the log at the start of this node. */
   readonly #recoveredIndex: number;
-  /** The first entry that was read in the latest term. */
+  /** The index of the first committed entry of the latest term. Earlier entries are *inherited*. */
   #termStartIndex = 0;
   #isRetry = false;
   #running: RunningCall | undefined;
-  /** By method: the last local call of a user that has returned. The viewers of one page make the same calls. */
+  /**
+   * By method: the last successful local call of a user. Other users who view the same page repeat that call,
+   * and then need less protection: see `LimitedRun.isRepeat`.
+   */
   readonly #returned = new Map<string, LocalInput>();
 
   constructor(options: ContainmentOptions) {
@@ -155,7 +158,7 @@ export class Containment implements CallSupervisor {
     if (!this.#settlement.hasVerdicts) this.completeIndex = index;
   }
 
-  /** The index that the messages of this node announce as settled; 0 for none. */
+  /** The index up to which followers may apply entries, sent with this node's messages; 0 for none. */
   get announcement(): number {
     const { appliedIndex } = this.#options.node.replica;
     return this.runsFirst && !this.#settlement.hasVerdicts ? appliedIndex : 0;
@@ -289,7 +292,7 @@ export class Containment implements CallSupervisor {
   #limitLogged(call: UserCall, position: CallPosition, isLongTry: boolean): LimitedRun {
     const isLarge = call.isLarge === true;
     const usualMs = this.#getUsualLimitMs(call);
-    // An inherited call may be the reason why the last leader is gone.
+    // A call from an earlier term may have crashed the previous leader, so it gets extra protection.
     const isInherited = position.index < this.#termStartIndex;
     if (isLongTry) return { call, position, isLarge, isSuspect: true, limitMs: LONG_TRY_FACTOR * usualMs };
     if (!this.quarantine.isActive)
@@ -300,7 +303,7 @@ export class Containment implements CallSupervisor {
     return { call, position, isLarge, isSuspect, limitMs };
   }
 
-  // Calls of this node alone
+  // Calls outside the log, such as queries, which only this node runs
 
   #beginLocal(call: UserCall): Decision {
     const { quarantine } = this;
@@ -351,7 +354,7 @@ export class Containment implements CallSupervisor {
     return { user, index: this.#options.node.replica.appliedIndex, key, argumentsHash: args && hash32(args) };
   }
 
-  /** Runs a query that its client repeats. It may have ended the process of another node, and must not end this one. */
+  /** Runs a retried query with extra protection, because its first attempt may have crashed another node. */
   runRetry<Result>(query: () => Result): Result {
     this.#isRetry = true;
     try {
@@ -376,9 +379,10 @@ export class Containment implements CallSupervisor {
 }
 
 /**
- * Ends a run without limits, of a call that may have been acknowledged, so that it has to finish.
+ * Ends a run without limits. The call may have been acknowledged to a client, so it must not fail here.
  *
- * @throws DecoraftError `ResourceExhausted` if this process could not finish it. The replica must not continue then.
+ * @throws DecoraftError `ResourceExhausted` if this process could not finish it. The replica must not
+ *   continue then.
  */
 export function endDecided({ method }: UserCall, { index }: CallPosition): typeof DONE {
   const state = endRun();

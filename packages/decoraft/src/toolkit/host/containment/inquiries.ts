@@ -25,8 +25,9 @@ import type { Settlement } from './settlement.js';
 
 const REQUEST_INTERVAL_MS = 100;
 /**
- * A leader that has lacked a promise for this long gives a slow call one try with a longer limit. The call may be an
- * honest one that a dead node has acknowledged. A supervisor usually restarts a node sooner.
+ * If an earlier leader has not promised within this time, a call that timed out gets one try with a longer
+ * limit: it may just be slow, and a dead leader may have acknowledged it. Supervisors usually restart a node
+ * sooner.
  */
 const LONG_TRY_AFTER_MS = 10_000;
 
@@ -45,7 +46,10 @@ export interface InquiriesOptions {
   readonly resume: () => void;
 }
 
-/** Brings the calls that have had a fault to a decision: exchanges faults and promises, and appends verdicts. */
+/**
+ * Decides the calls that have had a fault. Collects each earlier leader's *promise* that it has not finished
+ * the call, and then appends a *verdict*: the entry that fails the call. See `containment.ts`.
+ */
 export class Inquiries {
   readonly #options: InquiriesOptions;
   /** In the order of their positions. Almost always empty. */
@@ -77,13 +81,13 @@ export class Inquiries {
     return inquiry;
   }
 
-  /** Returns the turn of this node in an inquiry, if it has one in its current term. */
+  /** Returns this node's progress in deciding the call, if it leads and stopped at the call in this term. */
   findTurn({ turn }: Inquiry): LeaderTurn | undefined {
     const { isLeader, state } = this.#options.node;
     return isLeader && turn?.term === state.term ? turn : undefined;
   }
 
-  /** Must be called when this node stops at a call, as a leader that has committed an entry of its term. */
+  /** Starts to decide a call at which this leader has stopped. Requires a committed entry of its term. */
   beginTurn(inquiry: Inquiry, report: FaultReport, isLarge: boolean): void {
     const { clock, node, promises } = this.#options;
     const { term } = node.state;
@@ -115,7 +119,7 @@ export class Inquiries {
     };
   }
 
-  /** The first call for whose decision the group waits, as far as this node can tell. */
+  /** The first faulty call that is undecided, and so blocks the group, as far as this node can tell. */
   get undecided(): UndecidedCall | undefined {
     const inquiry = this.#inquiries.find(
       ({ position, provenFault }) => provenFault && !this.#isClosed(position),
@@ -131,7 +135,8 @@ export class Inquiries {
   }
 
   /**
-   * Follows the decision of an operator, without the missing promises. The verdict is not committed when this returns.
+   * Skips or runs a call as an operator has decided, without waiting for the missing promises of earlier
+   * leaders. Returns before the entry that fails a skipped call is committed.
    *
    * @throws DecoraftError `NotFound` unless this node has stopped at a call of that entry as the leader.
    */
@@ -207,14 +212,15 @@ export class Inquiries {
     const { logger, proposeOwn, quarantine } = this.#options;
     if (!report) return;
     turn.next = 'verdict';
-    // The member whose process has ended may have reported that only now.
+    // Read this again: a member that the call has crashed may have said so after `report` was created.
     const hasEndedProcess = provenFault?.hasEndedProcess === true;
-    // A first fault only fails its own call, unless a second one would cost a restart or a long pause.
+    // Also fail the logged repeats of this call (see `getCulprit`) if this is not the first such fault, or if
+    // another fault would cost a restart or a long pause.
     const includesRepeats = hasEndedProcess || turn.isLarge || quarantine.isRepeat(report);
     proposeOwn({ kind: 'verdict', position, report: { ...report, hasEndedProcess }, includesRepeats }).catch(
       (thrown: unknown) => {
         logger.log('debug', 'could not append a verdict', { reason: getErrorMessage(thrown) });
-        // For example during a transfer of leadership that then fails. The next round tries again.
+        // Not appended, for example during a leadership transfer that then fails. The next round tries again.
         if (getDetail(thrown, 'appended') === false) turn.next = 'wait';
       },
     );

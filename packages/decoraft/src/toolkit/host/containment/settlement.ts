@@ -8,9 +8,9 @@ import { identifyCall } from './fault-log.js';
 export const hasProposal = ({ data, kind }: Entry): boolean => kind === 'normal' && data.length > 0;
 
 /**
- * Reads committed entries ahead of a replica, to learn which calls it may run. An entry is *settled* when a leader has
- * applied it, and this reader has seen all verdicts on its calls. Each call of a settled entry has either a verdict, or
- * has finished on some node.
+ * Reads committed entries ahead of a replica, to learn which calls it may run. A *verdict* is a later entry
+ * that fails a call. An entry is *settled* when a leader has applied it, and this reader has seen all
+ * verdicts on its calls. Each call of a settled entry has either a verdict, or has finished on some node.
  */
 export class Settlement {
   /** The last entry that was read, and its term. */
@@ -40,7 +40,7 @@ export class Settlement {
     return verdict;
   }
 
-  /** Takes the applied index from a message of the leader. No verdict after that index concerns a call before it. */
+  /** Settles entries up to the leader's applied `index` once they are read: no verdict on them follows. */
   announce(index: number): void {
     if (index <= this.readIndex) this.#settle(index);
     else this.#announcedIndex = index;
@@ -62,7 +62,10 @@ export class Settlement {
     })?.verdict;
   }
 
-  /** Whether a call can get no further verdict. A leader only reaches a call after all earlier ones are decided. */
+  /**
+   * Whether a call can get no further verdict. Leaders decide calls in order, so this includes all calls up
+   * to the call of the last verdict.
+   */
   isDecided(position: CallPosition): boolean {
     if (position.index <= this.settledIndex) return true;
     const last = this.#verdicts.at(-1);

@@ -5,7 +5,7 @@ import type { RaftNode } from '../node/raft-node.js';
 /** Returns the error with which the leader refuses a new call of a client, if any. */
 export type FindRefusal = (call: Call) => DecoraftError | undefined;
 
-/** Work of a node that no request causes. The hooks run in every role, and must not throw or reject. */
+/** Background work of a node. The hooks run on leaders and followers alike, and must not throw or reject. */
 export interface Duty {
   /** Called four times per second while the node runs. */
   maintain?(node: RaftNode): void;
@@ -23,8 +23,8 @@ export interface Duty {
   /** Adds to the description of the group, which every client may read. */
   describe?(node: RaftNode): Partial<GroupInfo>;
   /**
-   * Returns what needs an operator now, for all surfaces: see `protocol/problems.ts`. Each probe calls it, so it must be
-   * cheap. A problem of a whole group only counts on the leader.
+   * Returns the problems that need an operator: see `protocol/problems.ts`. Must be cheap, because each
+   * health probe calls it. Problems of the whole group are ignored unless this node is the leader.
    */
   findProblems?(node: RaftNode): readonly Finding[];
   /** Throws to refuse the request of a client before the leader appends it. */
@@ -33,7 +33,7 @@ export interface Duty {
   getCallCheck?(): FindRefusal | undefined;
   /** The node is about to close in an orderly way, and still runs. Must resolve within a few seconds. */
   flush?(): Promise<void>;
-  /** The node is no longer a member. Its service stays registered, so no stream ends by itself. */
+  /** The node has left the group. Its service stays registered, so a duty must end its own streams. */
   removed?(): void;
   /** The node has stopped for any reason, or will never start. May be called repeatedly. */
   stopped?(): void;
@@ -44,7 +44,7 @@ export interface Duty {
 /** The duties of one node in one group. Calls each hook in the order in which the duties were added. */
 export class Duties {
   readonly #all: Duty[] = [];
-  /** The few duties that follow the apply loop. */
+  /** The few duties with an `applied` hook. */
   readonly #following: Duty[] = [];
   readonly #checking: Duty[] = [];
 

@@ -30,14 +30,11 @@ export interface ApplyListener {
   handleEffects(effects: readonly Effect[]): void;
   /** Entries have been applied. See `SnapshotScheduler.applied`. */
   entriesApplied(bytes: number, batchedCommands: number, durationMs: number): void;
-  /**
-   * A snapshot from another server is about to be restored. When this resolves, no view of the state may be
-   * open.
-   */
+  /** Called before restoring another server's snapshot. Resolves only when no view of the state is open. */
   beforeRestore(): Promise<void>;
-  /** Entries were applied outside of a turn of the ready loop, so no message has announced them. */
+  /** Entries were applied outside of the ready loop, so the followers still need the new applied index. */
   caughtUp(): void;
-  /** The core has been given entries as applied that still wait: see {@link ApplyLoop.tick}. */
+  /** Entries that still wait were reported to the Raft core as applied: see {@link ApplyLoop.tick}. */
   passedAhead(): void;
   fail(error: unknown): void;
 }
@@ -68,12 +65,12 @@ type Work =
  * Applies committed entries to the state, each once and in order, whatever the role of this server. It is the
  * only place that resolves pending proposals.
  *
- * Entries are applied synchronously, with these exceptions. During a restore, or while an open view must first
- * be settled or rows be written, they wait without blocking the event loop. After {@link MAX_TURN_MS}, the
- * remaining entries, or the rest of an entry that has paused, are applied in another turn.
+ * Entries are applied synchronously, with these exceptions. During a restore or `GroupState.settleViews`,
+ * they wait without blocking the event loop. After a *turn* of at most {@link MAX_TURN_MS}, the loop yields
+ * to the event loop, and then applies the remaining entries, or the rest of an entry that has paused.
  *
- * An entry also waits until `Containment` allows it: on a follower, until the leader has applied it.
- * A replica that has diverged applies no entry until a snapshot replaces its state.
+ * An entry also waits until `Containment` allows it: on a follower, until the leader has applied it. A
+ * replica that has diverged applies no entry until a snapshot replaces its state.
  */
 export class ApplyLoop {
   readonly #options: ApplyLoopOptions;
@@ -116,7 +113,7 @@ export class ApplyLoop {
     } else if (this.#isWaiting) this.#applyQueued();
   }
 
-  /** Tries a waiting entry again, after the ready loop has had its turn. */
+  /** Tries a waiting entry again, but lets the ready loop run first. */
   resumeSoon(): void {
     if (!this.#isWaiting || this.#isResuming) return;
     this.#isResuming = true;
@@ -133,9 +130,10 @@ export class ApplyLoop {
   };
 
   /**
-   * Must be called on every tick. If an entry keeps waiting, this reports the queued entries to the core as applied.
-   * Otherwise the wait might never end: the core hands out a limited number of bytes, which may lack the verdict, and
-   * it does not campaign before it has applied a committed change of members.
+   * Must be called on every tick. If an entry has waited for a whole tick, reports the queued entries to the
+   * Raft core as applied. Otherwise the wait might never end: the core limits the unapplied bytes that it
+   * hands out, so it may withhold the later entry that fails the waiting call. It also does not campaign
+   * while a committed change of members is unapplied.
    */
   tick(): void {
     const waitsAfter = this.#isWaiting ? this.#options.group.appliedIndex : undefined;
@@ -169,21 +167,21 @@ export class ApplyLoop {
     this.#add({ kind: 'snapshot', metadata });
   }
 
-  /** Like {@link restore}, for a snapshot of entries that this loop has received. It precedes all queued work. */
+  /** Like {@link restore}, but ahead of all queued work: for a snapshot that replaces a diverged state. */
   replaceState(metadata: SnapshotMetadata): void {
     this.#queue.unshift({ kind: 'snapshot', metadata });
     this.#applyQueued();
   }
 
-  /** Begins no further entry once the state is confirmed, so that a last snapshot covers all that has run. */
+  /**
+   * Stops applying entries, so that a last snapshot before shutdown covers all that has run. Takes effect
+   * once `Verification` has confirmed the state.
+   */
   finish(): void {
     this.#isClosing = true;
   }
 
-  /**
-   * Resolves when the restore has finished; `undefined` if none is in progress. The state must not be read
-   * until then.
-   */
+  /** Resolves when the state may be read again after a restore; `undefined` if none is in progress. */
   whenRestored(): Promise<void> | undefined {
     return this.#restoring && this.#untilRestored();
   }
@@ -194,7 +192,8 @@ export class ApplyLoop {
 
   /**
    * Resolves when the paused entry has been applied, before the next one begins; `undefined` if none has
-   * paused. A view of the state should wait for this: it would have to finish the entry at once.
+   * paused. Await this before taking a view of the state, which would otherwise finish the entry in one
+   * blocking step.
    */
   whenBetweenEntries(): Promise<void> | undefined {
     return this.#paused?.promise;
@@ -234,7 +233,7 @@ export class ApplyLoop {
     }
   }
 
-  /** Drops the entries before a queued snapshot, whose verdicts this node may never receive. False if there is none. */
+  /** Drops the entries before a queued snapshot, because they might wait forever. False if none is queued. */
   #skipToSnapshot(): boolean {
     const at = this.#queue.findIndex(({ kind }) => kind === 'snapshot');
     if (at < 0) return false;
@@ -243,12 +242,12 @@ export class ApplyLoop {
     return true;
   }
 
-  /** Without a leader, the wait only ends after an election, which must not be delayed. */
+  /** Skips the delay of {@link tick} if the state has diverged, or if only an election can end the wait. */
   #beginWait(): void {
     if (!this.#options.hasLeader() || this.#options.verification.hasDiverged) this.#passAhead();
   }
 
-  /** A backlog gets as much time as other work has just had, or new requests would starve the committed ones. */
+  /** Starts a time slice. It grows with `waitedMs`, so that new requests cannot starve committed entries. */
   #beginTurn(waitedMs = 0): void {
     this.#turnEndsMs = this.#options.clock.monotonicMs() + Math.min(Math.max(TURN_MS, waitedMs), MAX_TURN_MS);
   }
@@ -312,10 +311,7 @@ export class ApplyLoop {
     this.#apply(entries);
   }
 
-  /**
-   * Applies entries until the turn ends, but at least one command, and puts the others back at the front of
-   * the queue.
-   */
+  /** Applies entries until the time slice ends, but at least one command. Puts the rest back in the queue. */
   #apply(entries: readonly Entry[]): void {
     const { clock, containment, events, group, listener, log, proposals, raft, reads, verification } =
       this.#options;
@@ -349,11 +345,11 @@ export class ApplyLoop {
       entryStartMs = entryEndMs;
       if (applied.notices) notices.push(...applied.notices);
       if (applied.effects) listener.handleEffects(applied.effects);
-      // A view of the state at this entry is open: settle it before applying the next entry.
+      // If this entry has opened a view of the state, stop here, so that `settleViews` runs before the next.
       if ((applied.effects && group.needsSettling) || this.#hasTurnEnded()) break;
     }
     if (this.#isStopped) return;
-    // A replay skips a call that has had a fault, so its time must not make a snapshot due.
+    // The time of a call that had a fault does not count towards the next snapshot: a replay skips that call.
     if (!group.replica.calls.isSuspended) this.#unreportedMs += clock.monotonicMs() - startMs;
     if (count < entries.length) this.#queue.unshift({ kind: 'entries', entries: entries.slice(count) });
     const last = entries[count - 1];

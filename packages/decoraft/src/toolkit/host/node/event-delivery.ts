@@ -56,11 +56,11 @@ interface Delivery {
   sentBytes: number;
   /** Number of the first event that the client has not acknowledged. */
   consumed: number;
-  /** Whether the delivery is in the queue of those with events to send. */
+  /** Whether the delivery is in the stream's `#ready` queue. */
   isReady: boolean;
-  /** Whether its last item had all events, and no event has been noted since. */
+  /** Whether the last item included the subscription's newest event, and no event has arrived since. */
   isCaughtUp: boolean;
-  /** The number of the item for which the client was already waiting when the unsent events were noted. */
+  /** The number of the stream item that the client was already awaiting when the unsent events arrived. */
   promptItem: number | undefined;
 }
 
@@ -80,7 +80,7 @@ type DeliveryPorts = Pick<HostPorts, 'clock' | 'scheduler' | 'soon'>;
 /** Connects a stream to its {@link EventDelivery}. */
 interface StreamPort {
   readonly clock: Clock;
-  /** Calls `flush`, now or in the stream's turn. */
+  /** Calls `stream.flush` now, or later if the scheduler has other work to run first. */
   requestFlush(stream: SessionEventStream): void;
   /** Called when the client ends the stream. */
   onReturn(stream: SessionEventStream): void;
@@ -92,7 +92,7 @@ interface Taken {
   readonly bytes: number;
 }
 
-/** Maximum number of clients served in one turn, so that commands run in between. */
+/** Maximum number of clients served without yielding, so that commands run in between. */
 const STREAMS_PER_TURN = 256;
 /** The kind of work for the scheduler. */
 const EVENTS = 'events';
@@ -128,10 +128,7 @@ export class EventDelivery {
     };
   }
 
-  /**
-   * Must be called after a change of leadership. Losing it ends all streams; their clients resume at the next
-   * leader.
-   */
+  /** Must be called when leadership changes. Losing it ends all streams; clients move to the next leader. */
   setLeading(leading: boolean): void {
     this.#leading = leading;
     if (leading) return;
@@ -233,7 +230,7 @@ export class EventDelivery {
 
   #findSubscribers(): void {
     const { features, subscriptions } = this.#replica;
-    // The next consumer may have become the active one.
+    // If the consumer of a named subscription has ended, the next consumer may now receive its events.
     if (this.#endings.length > 0) for (const { key } of features.named.all) this.#changedTopics.add(key);
     for (const key of this.#changedTopics) {
       for (const subscription of subscriptions.topic(key)?.subscriptions ?? []) {
@@ -283,7 +280,7 @@ export class EventDelivery {
  * time to time. If a leader fails before that, clients acknowledge them again to the next one.
  */
 class EventAcknowledgements {
-  /** By the account that pays for them. */
+  /** By the account whose `loggedBytes` quota pays for logging them. */
   readonly #positions = new Map<Account | undefined, Map<SubscriptionId, EventPosition>>();
 
   note(id: SubscriptionId, position: EventPosition, account: Account | undefined): void {
@@ -293,8 +290,8 @@ class EventAcknowledgements {
   }
 
   /**
-   * Returns and clears the positions, as proposals. The positions of a user above `loggedBytes` stay for a
-   * while, and newer ones replace them meanwhile.
+   * Returns and clears the positions, as proposals. If a user has exceeded the `loggedBytes` quota, its
+   * positions are held back for a while, and newer ones replace them meanwhile.
    */
   take(): readonly Proposal[] {
     const all: (readonly [SubscriptionId, EventPosition])[] = [];
@@ -336,9 +333,10 @@ function groupByPosition(
  * subscriber costs the leader no further memory. Creates each item on demand, when the client has granted
  * credit for it.
  *
- * The log runs the access rule for each subscriber just before it publishes an event. A *prompt* event, for which the
- * client was already waiting, needs no second run: the client cannot tell the wait for its turn from a slow network.
- * All other events need one, or a user could leave them with the node, and fetch them after losing its access.
+ * The replica runs the access rule for each subscriber just before it publishes an event. The stream runs the
+ * rule again before sending, or a user could leave events unread, and fetch them after losing access. The
+ * exception is a *prompt* event, which the client was already awaiting: its short wait on this node is no
+ * different from a slow network.
  */
 export class SessionEventStream implements AsyncIterator<Uint8Array, undefined> {
   readonly session: SessionId;
@@ -389,10 +387,7 @@ export class SessionEventStream implements AsyncIterator<Uint8Array, undefined> 
     delivery.isCaughtUp &&= delivery.sent === subscription.topic.end;
   }
 
-  /**
-   * Records that the client has consumed all events before `number`. @returns Whether there is now something
-   * to send.
-   */
+  /** Records that the client has consumed the events before `number`. Returns true if more can be sent. */
   acknowledge(id: SubscriptionId, number: number): boolean {
     const delivery = this.#deliveries.get(id);
     if (!delivery || number <= delivery.consumed) return false;
@@ -401,11 +396,10 @@ export class SessionEventStream implements AsyncIterator<Uint8Array, undefined> 
     return delivery.isReady;
   }
 
-  /** Tells the client that a subscription has ended. */
   notifyEnded(id: SubscriptionId, reason = this.#subscriptions.ended(id)?.error): void {
     this.#deliveries.delete(id);
     if (this.#end) return;
-    // A user that reads its stream cannot have more.
+    // Bound the memory: a client that reads its stream never has this many unread endings.
     if (this.#endedRecords.length > 2 * (this.#subscriber?.account?.quotas.subscriptions ?? Infinity))
       return this.close(
         createRefusal('Overloaded', 'too many ended subscriptions are unread; open a new stream'),
@@ -454,7 +448,7 @@ export class SessionEventStream implements AsyncIterator<Uint8Array, undefined> 
     return this.#itemCount === 0 || this.#endedRecords.length > 0 || this.#ready.length > 0;
   }
 
-  /** Ends a subscription without permission: token and rules may have changed since it began. */
+  /** Checks access again, since the token or the rules may have changed. A refusal ends the subscription. */
   #checkAccess(subscription: Subscription, key: string, admitted?: Principal): boolean {
     if (!this.#subscriber) return true;
     if (this.#refused.has(subscription)) return false;
@@ -468,7 +462,7 @@ export class SessionEventStream implements AsyncIterator<Uint8Array, undefined> 
   }
 
   #refuse(subscription: Subscription, error: DecoraftError): void {
-    // The rule could not read its rows, which is not a verdict. The client opens a stream on the next leader.
+    // The access rule could not read storage, so this is not a denial. The client retries at the next leader.
     if (!this.#rows.isReadable) return this.close(error);
     this.#refused.add(subscription);
     this.notifyEnded(subscription.id, error);
@@ -485,7 +479,7 @@ export class SessionEventStream implements AsyncIterator<Uint8Array, undefined> 
     return this.#checkAccess(subscription, key, isDecided ? admission.principal : undefined);
   }
 
-  /** The events of a named subscription have any parameters, so each needs its own permission. */
+  /** A named subscription mixes events with different parameters, so check access for each event. */
   #checkNextEvent({ sent, sentBytes, subscription }: Delivery): boolean {
     const { topic } = subscription;
     const key = this.#subscriber && sentBytes === 0 ? this.#named.findEventKey(topic, sent) : undefined;
@@ -516,7 +510,8 @@ export class SessionEventStream implements AsyncIterator<Uint8Array, undefined> 
 
   #item(): Uint8Array {
     this.#itemCount += 1;
-    // A subscriber that keeps up must not lose its own quota because others publish.
+    // Charge the work to the subscriber only if it lags: the events that others publish must not use up the
+    // quota of a subscriber that keeps up.
     const isPrompt = this.#ready.every((delivery) => this.#isPrompt(delivery));
     const account = isPrompt ? undefined : this.#subscriber?.account;
     const events = account ? account.measure(() => this.#takeRecords()) : this.#takeRecords();
@@ -524,9 +519,7 @@ export class SessionEventStream implements AsyncIterator<Uint8Array, undefined> 
     return encodeEventRecords([...this.#endedRecords.splice(-RECORDS_PER_ITEM), ...events]);
   }
 
-  /**
-   * Takes the next events of all ready deliveries in rotation, and sorts them by their position in the log.
-   */
+  /** Takes the next events of all ready deliveries in rotation, and sorts them by log position. */
   #takeRecords(): readonly OutgoingEventRecord[] {
     const taken: Taken[] = [];
     let bytes = 0;

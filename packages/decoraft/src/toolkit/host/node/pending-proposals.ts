@@ -42,7 +42,7 @@ export class PendingProposals {
   readonly #maxBytes: number;
   #pending = new SequenceMap<PendingProposal>();
   readonly #queue: PendingProposal[] = [];
-  /** The entries of `#queue`. */
+  /** The encoded data of each proposal in `#queue`. */
   readonly #queuedData: Uint8Array[] = [];
   /** Total bytes of queued and pending proposals. */
   #bytes = 0;
@@ -75,7 +75,6 @@ export class PendingProposals {
     return proposal.deferred.promise;
   }
 
-  /** Proposes all queued proposals to the core in one batch. */
   flush(raft: Raft): void {
     const result = raft.propose(this.#queuedData.splice(0));
     if (!result.ok) return this.#reject(this.#queue.splice(0), toProposalError(result.reason));
@@ -93,9 +92,7 @@ export class PendingProposals {
     return proposal.deferred.promise;
   }
 
-  /**
-   * Rejects proposals up to `index` after a snapshot has replaced their entries: their outcome is unknown.
-   */
+  /** Rejects proposals up to `index`, whose entries a snapshot has replaced: their outcome is unknown. */
   coveredBySnapshot(index: number): void {
     const message = 'a snapshot from another leader replaced the entry, so its outcome is unknown';
     while (this.#pending.firstKey <= index)
@@ -115,9 +112,7 @@ export class PendingProposals {
     }
   }
 
-  /**
-   * Rejects all proposals after a loss of leadership. The next leader may or may not apply the pending ones.
-   */
+  /** Rejects all proposals after a loss of leadership. The next leader may still apply the pending ones. */
   abandon(
     error = createUnknownOutcomeError(
       'this node lost leadership before the entry was committed, so its outcome is unknown',

@@ -38,7 +38,7 @@ interface ProposerOptions {
 
 /** Appends the entries of a leader, and waits until they have been applied here. */
 export class Proposer {
-  /** Decides about the logged quotas of each user. `SpaceQuota` keeps it up to date. */
+  /** The space from which the default quotas in each user's entries are computed. `SpaceQuota` updates it. */
   userSpace = UNMEASURED_SPACE;
   readonly #options: ProposerOptions;
 
@@ -47,13 +47,12 @@ export class Proposer {
   }
 
   /**
-   * Appends an entry on the leader, by default with the current time of {@link LogClock}; resolves when it has been
-   * applied here.
+   * Appends an entry on the leader, by default with the current time of {@link LogClock}; resolves when it
+   * has been applied here. Rejects with `NotLeader`, `Overloaded` or `Unavailable`; `mayHaveHappened` says
+   * whether the entry may be in a log.
    *
-   * Rejects with `NotLeader`, `Overloaded` or `Unavailable`; `mayHaveHappened` says whether the entry may be
-   * in a log.
-   *
-   * @param caller A user pays for the whole entry with its `loggedBytes`, whatever the outcome.
+   * @param caller If it is a user, the whole entry counts against its `loggedBytes` quota, whatever the
+   *   outcome.
    */
   proposeStamped(
     proposal: Uint8Array,
@@ -95,7 +94,7 @@ export class Proposer {
     return raft.status().lastIndex;
   }
 
-  /** Appends an entry as it is. */
+  /** Appends an encoded entry, without adding the time or the caller. */
   proposeData(data: Uint8Array): Promise<TimedApplied> {
     const { isStopped, proposals, turnSoon, verification } = this.#options;
     const refusal = isStopped() ? createClosedError() : verification.findRefusal();
@@ -118,7 +117,7 @@ export class Proposer {
     if (isStopped()) throw createClosedError();
     if (changes.some(({ id, kind }) => kind === 'remove' && id === node.id))
       await this.#handOverBeforeRemoval();
-    // The change was planned with members that may be older than the configuration of the core: see `ApplyLoop.tick`.
+    // While the Raft core is ahead of the replica, the change may rest on old members: see `ApplyLoop.tick`.
     if (raft.status().applied > node.replica.appliedIndex)
       throw toProposalError('ConfigurationChangePending');
     const change = { transition: 'auto', changes, context: encodeMembershipUpdate(update) } as const;
@@ -130,8 +129,8 @@ export class Proposer {
   }
 
   /**
-   * Avoids an election timeout without a leader after this node removes itself. If no voter takes over, the
-   * removal continues.
+   * Transfers leadership and throws `NotLeader`, so that removing this node costs no election timeout. If no
+   * voter takes over, returns, and the removal continues.
    */
   async #handOverBeforeRemoval(): Promise<void> {
     const { leadership, logger, node } = this.#options;

@@ -44,7 +44,7 @@ export class ReadyLoop {
   readonly #parts: ReadyLoopParts;
   /** The oldest first. */
   readonly #writes: PendingWrite[] = [];
-  /** Stays set during the turn, which looks for further work once, at its end. */
+  /** Stays set while `#turn` runs, because `#turn` checks for further work at its end. */
   #isTurnScheduled = false;
   #stopped = false;
 
@@ -57,7 +57,7 @@ export class ReadyLoop {
     this.#stopped = true;
   }
 
-  /** Passes input to the Raft core and schedules a turn to process its output, if there is any. */
+  /** Passes input to the Raft core, and schedules a turn of this loop to process any output. */
   input(act: () => void): void {
     if (this.#stopped) return;
     try {
@@ -68,9 +68,7 @@ export class ReadyLoop {
     this.turnSoon();
   }
 
-  /**
-   * Schedules a turn if there is work, so call it after adding the work. An empty turn would cost a wake-up.
-   */
+  /** Schedules a turn only if there is work, to save an empty wake-up. So call it after adding the work. */
   turnSoon(): void {
     if (this.#isTurnScheduled || this.#stopped) return;
     const { proposals, raft, reads } = this.#parts;
@@ -78,9 +76,7 @@ export class ReadyLoop {
     if (this.#isTurnScheduled) this.#options.ports.soon(this.#turn);
   }
 
-  /**
-   * Passes all input since the last turn to the core together, and sends and persists its output together.
-   */
+  /** Passes all input since the last turn to the core, and sends and persists the output as one batch. */
   readonly #turn = (): void => {
     if (this.#stopped) return;
     const { applyLoop, containment, fail, reads, updateState } = this.#parts;
@@ -113,8 +109,9 @@ export class ReadyLoop {
   }
 
   /**
-   * Returns the requests that carry only a commit index. They are sent after this node has applied the entries, so that
-   * they also allow the followers to apply them. A member that the entries remove could not be reached then.
+   * Sends the messages, but returns the *notices*: AppendRequests with only a commit index. Sent after this
+   * node has applied the entries, a notice also lets the follower apply them. Nothing is held back at a
+   * change of members, because a removed member is unreachable once the change is applied.
    */
   #sendAllButNotices({ committedEntries, messages }: Ready): readonly Message[] | undefined {
     if (committedEntries.length === 0 || !messages.some(isNotice) || committedEntries.some(isConfiguration)) {
@@ -147,7 +144,7 @@ export class ReadyLoop {
     } else if (this.#writes[0] === write) this.#advance(write);
   }
 
-  /** Completes `written`, and the following writes that are empty. */
+  /** Reports `written` and the empty writes after it to the core as durable, and sends their responses. */
   #advance(written: PendingWrite): void {
     assertInvariant(
       this.#writes[0] === written,

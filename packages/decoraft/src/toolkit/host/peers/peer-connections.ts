@@ -12,8 +12,8 @@ const STEP = methodId(GROUP_METHOD.step);
 const PEER_SERVICE = serviceId(PEER_SERVICE_NAME);
 const MESSAGES = methodId(PEER_SERVICE_METHOD.messages);
 /**
- * How many refusals after the loss of a connection are reported. More than one, because a message that the
- * peer sent before it stopped may arrive after the first.
+ * How many refused reconnects are reported to the {@link PeerConnections.onStopped} listeners. More than one,
+ * because a late message from the stopped peer may arrive after the first report.
  */
 const REPORTED_REFUSALS = 3;
 
@@ -45,20 +45,18 @@ export class PeerConnections {
   readonly #options: PeerConnectionsOptions;
   /** Addresses of the other members of each group, by the group's service. */
   readonly #members = new Map<number, ReadonlySet<string>>();
-  /** The listener of each group for {@link onStopped}. */
   readonly #stopListeners = new Map<number, (address: string) => void>();
   /** Addresses for which {@link #keepConnected} runs. */
   readonly #maintained = new Set<string>();
-  /** By address, then by group and kind. */
+  /** Messages to send again on the next connection: by address, then by group and kind. */
   readonly #kept = new Map<string, Map<string, KeptMessage & { readonly sentMs: number }>>();
-  /** Heartbeats and responses to send at the end of this turn, by address. */
+  /** Heartbeats and their responses to send at the end of this event loop turn, by address. */
   readonly #heartbeats = new Map<string, GroupMessage[]>();
 
   constructor(options: PeerConnectionsOptions) {
     this.#options = options;
   }
 
-  /** Replaces the addresses that a group needs. */
   setMembers(service: number, addresses: ReadonlySet<string>): void {
     const previous = this.#members.get(service) ?? [];
     this.#members.set(service, addresses);
@@ -99,7 +97,8 @@ export class PeerConnections {
    */
   sendReliably(address: string, message: KeptMessage): void {
     this.send(address, message.service, STEP, message.payload);
-    // The peer may just have restarted. Pre-votes wait, because a group without a majority repeats them forever.
+    // Reconnect at once, as the peer may just have restarted. Not for pre-votes: a group without a majority
+    // repeats them forever, which would defeat the backoff.
     if (!message.kind.startsWith('pre-vote')) this.#options.channels.skipBackoff(address);
     let kept = this.#kept.get(address);
     if (!kept) this.#kept.set(address, (kept = new Map()));

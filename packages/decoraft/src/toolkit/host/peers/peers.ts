@@ -32,18 +32,18 @@ export interface PeerMessengerOptions extends LargeAppendsOptions {
   readonly node: Pick<NodeView, 'id' | 'members'>;
   /** Shared by all groups of this server. */
   readonly connections: PeerConnections;
-  /** Age at which kept messages are dropped. */
+  /** Also the age after which a message is no longer resent on a new connection. */
   readonly electionTimeoutMs: number;
   readonly clock: Clock;
 }
 
-/** How long a new commit index waits for entries to travel with. */
+/** How long a request with only a commit index is delayed, in case a request with entries replaces it. */
 const COMMIT_DELAY_MS = 4;
 /** A peer is busy while entries for it follow each other within this time. */
 const BUSY_MS = 20;
 /** How long a peer counts as serving reads after it has requested a read index. */
 const READING_MS = 1_000;
-/** The core also responds to senders that are not members. */
+/** Bounds the peers that the outbox tracks, because the Raft core also responds to non-members. */
 const MAX_PEERS = 1_024;
 
 /** The recent messages to one peer. Times are monotonic. */
@@ -103,7 +103,7 @@ export class PeerOutbox {
     this.#send(message);
   }
 
-  /** Sends the last commit index of this term again, so that the peers learn how far this node has applied it. */
+  /** Repeats this term's requests with only a commit index, so that peers learn this node's applied index. */
   repeatNotices(term: number): void {
     for (const { notice } of this.#traffic.values()) if (notice?.term === term) this.add(notice);
   }
@@ -155,13 +155,10 @@ export class PeerMessenger {
     this.#options.connections.removeGroup(this.#options.service);
   }
 
-  /**
-   * Sets the members to stay connected to. Must be called again after members or their addresses have
-   * changed.
-   */
+  /** Sets the members to stay connected to. Must be called again when members or their addresses change. */
   setMembers(ids: readonly string[]): void {
     if (this.#isClosed) return;
-    // A member that leaves must still receive the commit index of its removal.
+    // Flush delayed messages: a member that leaves must still receive the commit index of its removal.
     this.#outbox.reset();
     const { connections, node, service } = this.#options;
     const others = ids.filter((id) => id !== node.id);

@@ -30,12 +30,9 @@ interface Period {
   bytes: number;
 }
 
-/** No limit applies while the oldest pending request is younger than this. */
+/** Only the configured limits apply while the oldest pending request is younger than this. */
 const MAX_UNLIMITED_WAIT_MS = 250;
-/**
- * After that, only as much is admitted as completes within this time: longer waits would cause timeouts and
- * retries.
- */
+/** After that, admit only as much as completes within this time: longer waits cause timeouts and retries. */
 const TARGET_WAIT_MS = 1_000;
 /** Always admitted, however low the recent throughput. */
 const MIN_ADMITTED_LOAD: QueueLoad = { count: 64, bytes: 1024 * 1024 };
@@ -86,11 +83,7 @@ class AdmissionController {
     this.#limiter = new FairLimiter(limits);
   }
 
-  /**
-   * Runs `work` if the request can be admitted.
-   *
-   * @throws DecoraftError `Overloaded`, synchronously, with `retryAfterMs`.
-   */
+  /** Runs `work`, or synchronously throws `Overloaded` with `retryAfterMs` if the request is not admitted. */
   run(request: AdmissionRequest, work: () => Result): Result {
     const client = request.call.caller?.account?.id ?? request.call.connection.id;
     const { length: bytes } = request.payload;
@@ -142,7 +135,8 @@ class AdmissionController {
   ): void {
     if (this.#limiter.count === 0) this.#throughput.begin(nowMs);
     const lowered = this.#getCurrentLimit(nowMs);
-    // A burst is admitted before the limit falls. Its excess must not shut out the clients that request little.
+    // A burst that was admitted before the limit fell can keep the load above it. So the lowered limit does
+    // not apply to a client that stays within its fair share.
     const isLight = lowered && this.#limiter.isWithinShare(client, { count, bytes: payload.length }, lowered);
     const current = isLight ? undefined : lowered;
     const options = call.caller?.account
@@ -212,7 +206,7 @@ export class ThroughputEstimator {
 
   /**
    * Estimates when half of the pending requests will have completed, so that a retry then finds capacity. If
-   * nothing has completed, returns the time that this has lasted.
+   * no request has completed recently, returns the time measured so far.
    *
    * @returns Whole milliseconds, from 10 to 1,000.
    */
@@ -237,7 +231,7 @@ export class ThroughputEstimator {
 export interface AdmissionControllers {
   /** Admits commands, whether this node is the leader or forwards them. */
   readonly proposals: AdmissionController;
-  /** `oldest` omits visitors. */
+  /** Admits reads. `oldest` ignores the reads of visitors (anonymous users). */
   readonly reads: Pick<AdmissionController, 'oldest' | 'run'>;
 }
 
@@ -251,7 +245,7 @@ export function createAdmissionControllers(settings: HostSettings, clock: Clock)
   const { maxPendingReadBytes: maxBytes, maxPendingReads: maxCount } = settings;
   const reads: FairLimiterLimits = { maxCount, maxBytes, maxClientCount: maxCount, maxClientBytes: maxBytes };
   const ofUsers = new AdmissionController({ name: 'reads', limits: reads, clock });
-  // The reads of visitors may wait for long, which must not lower the limit for users.
+  // Anonymous visitors get their own controller: their reads may wait long, which lowers its limit.
   const ofVisitors = new AdmissionController({ name: 'reads of visitors', limits: reads, clock });
   return {
     proposals: new AdmissionController({ name: 'proposals', limits: proposals, clock }),

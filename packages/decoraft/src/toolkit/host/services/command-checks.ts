@@ -30,13 +30,13 @@ export interface CommandRequest {
   readonly proposal: Proposal;
   /** The encoding of {@link proposal}. */
   readonly payload: Uint8Array;
-  /** Whether the entry directly before this one opens its session, which the replica therefore lacks. */
+  /** Whether the preceding entry opens the request's session, so that the replica has no such session yet. */
   readonly isOpening?: boolean;
 }
 
 /** The result of the checks of calls so far. */
 export interface Findings {
-  /** The time that one check may take. It then removes the commands that it has not seen from {@link checked}. */
+  /** The time limit of one check. A check that exceeds it cuts the unchecked commands off {@link checked}. */
   readonly maxCheckMs: number;
   /** The proposal, with the arguments that the schemas have returned. */
   checked: Proposal;
@@ -54,7 +54,7 @@ type CallCheck = (request: CommandRequest, findings: Findings) => void;
 /** Reserves something until the entry has been applied, or refuses it. */
 type AppendCheck = (next: Append) => Append;
 
-/** The checks between a client and the log, in their order. None defers a valid command. */
+/** The checks that a request passes before it is appended, in their order. None delays a valid command. */
 export interface CommandChecks {
   readonly request: readonly RequestCheck[];
   readonly calls: readonly CallCheck[];
@@ -105,7 +105,10 @@ function checkSession({ context, node, proposal }: CommandRequest): void {
   assertOwnSession(node.replica, getSession(proposal), context);
 }
 
-/** Many tickets from the future would make the group refuse those of honest clients: see `SessionTickets`. */
+/**
+ * Refuses a request to open a session if its *ticket*, which identifies repeats of it, is dated in the
+ * future. Many such tickets would make the group refuse honest tickets as too old: see `SessionTickets`.
+ */
 function checkTicket({ clock }: Parts): RequestCheck {
   return ({ context, node, proposal }) => {
     if (proposal.kind !== 'open-session' || !proposal.ticket || !context.caller?.account) return;
@@ -116,7 +119,7 @@ function checkTicket({ clock }: Parts): RequestCheck {
   };
 }
 
-/** Bounds the work of one request: the limits of a call would otherwise multiply. */
+/** Limits the total arguments of a user's batch. With limits per call alone, many calls multiply the work. */
 function checkBatchBytes({ context, proposal }: CommandRequest): void {
   if (!context.caller?.account) return;
   const calls = getCalls(proposal);
@@ -126,7 +129,7 @@ function checkBatchBytes({ context, proposal }: CommandRequest): void {
   throw new DecoraftError('InvalidArgument', message);
 }
 
-/** Only a leader that has applied the earlier erasures can keep their data out of the log. */
+/** Refuses imports until a new leader has applied earlier erasures, to keep erased data out of the log. */
 function checkImport({ node, proposal }: CommandRequest): void {
   if (node.containment.hasAppliedInherited) return;
   if (getCalls(proposal).some(({ machine }) => machine === IMPORT_MACHINE))
@@ -137,7 +140,7 @@ function sampleSpace({ space }: Parts): RequestCheck {
   return ({ node, payload }) => space.count(node, payload.length);
 }
 
-/** One check, because a rule of access may read the arguments, which are decoded only once. */
+/** Checks both together, because an access rule may read the arguments, which are decoded only once. */
 function checkAccessAndArguments({ clock, group }: Parts): CallCheck {
   return ({ context, node, proposal }, findings) => {
     const checkAccess = createNewCallCheck(context, group);
@@ -163,7 +166,7 @@ function checkQuarantine({ sequencer }: Parts): CallCheck {
     const principal = context.caller?.principal;
     const logged = sequencer.getLast(origin, replica.sessions.get(origin.session)?.lastApplied ?? 0);
     for (const [at, call] of getCalls(proposal).slice(0, getCalls(checked).length).entries()) {
-      // A repeated command must receive its first reply.
+      // Skip retries of logged commands: they must receive their original reply.
       if (
         origin.sequence + at <= logged ||
         findings.rejections?.has(call) ||
@@ -188,7 +191,7 @@ function checkDuties({ duties, sequencer }: Parts): CallCheck {
     const { origin } = checked;
     const logged = sequencer.getLast(origin, replica.sessions.get(origin.session)?.lastApplied ?? 0);
     for (const [at, call] of getCalls(proposal).slice(0, getCalls(checked).length).entries()) {
-      // A repeated command must receive its first reply.
+      // Skip retries of logged commands: they must receive their original reply.
       if (origin.sequence + at <= logged || findings.rejections?.has(call)) continue;
       if (replica.keys.hasKnownKey(call, context.caller?.principal)) continue;
       const own = replica.keys.unwrap(getCalls(checked)[at]!);
@@ -214,7 +217,7 @@ function checkSpace({ clock, sequencer, space }: Parts): CallCheck {
         if (findings.rejections?.size === 0) findings.rejections = undefined;
         return;
       }
-      // A repeated command must receive its first reply.
+      // Skip retries of logged commands: they must receive their original reply.
       if (origin.sequence + at <= logged || findings.rejections?.has(call)) continue;
       const { machine } = replica.keys.unwrap(calls[at]!);
       // An operator must be able to repair a full group, and to free its space.
@@ -242,7 +245,7 @@ function checkQuotas({ quotas }: Parts): AppendCheck {
   };
 }
 
-/** A request within the quotas counts as a heartbeat, even if it is out of order. */
+/** Counts a request as a heartbeat of its session. Runs after `checkQuotas`, but before `checkOrder`. */
 function keepSessionAlive({ group, sessions }: Parts): AppendCheck {
   return (next) => (request, proposal) => {
     const { context, node } = request;
@@ -253,7 +256,11 @@ function keepSessionAlive({ group, sessions }: Parts): AppendCheck {
   };
 }
 
-/** The request itself follows the seal, because the replicas may still have replies to its first commands. */
+/**
+ * A *brief* session cannot hold locks or subscriptions, so a request for those first seals it: see
+ * `brief-sessions.ts`. The request is still appended, because the replicas may have stored replies to its
+ * first commands.
+ */
 function sealBriefSession(next: Append): Append {
   const sealFirst: Append = async (request, proposal) => {
     await request.node.proposer.proposeOwn({ kind: 'seal-session', session: getSession(proposal)! });
