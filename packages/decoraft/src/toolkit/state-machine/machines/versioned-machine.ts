@@ -5,8 +5,8 @@
  * that is active, and each replica runs exactly that code. Numbers only decide between equal IDs, so releases may be
  * skipped, repeated, or made on two branches.
  *
- * One class keeps all modules of its release in the heap. So a machine only holds its newest and its active class for
- * good. It loads any other when a replay, a run or a migration needs it, and caches it until `unload`.
+ * A loaded class keeps all modules of its release in the heap. So a machine only keeps its newest and its active
+ * class permanently. It loads others for a replay, a workflow run or a migration, and caches them until `unload`.
  *
  * The registered name appears in errors that a command can catch and store. So it is recorded like the
  * arguments of the constructor, and a new name is a switch to another instance.
@@ -40,7 +40,7 @@ import { type RegisteredMachine, validateMachine } from './registration.js';
 import { createReleasedInstance, getOriginal, replaceInstance } from './released-instance.js';
 import type { MigrationStep } from './row-migration.js';
 
-/** The port to the project in which a node may run. */
+/** Access to the code that the generator has written for the user's project. */
 export interface Project {
   /**
    * Returns the class that runs in place of a registered one; `undefined` if it has no bundle.
@@ -52,7 +52,7 @@ export interface Project {
   findDraft(definition: ClassDefinition, id: string): MachineClass | undefined;
 }
 
-/** The default of a replica, which reads no files: a released class runs as its release, and no draft is found. */
+/** The default `Project`. It reads no files: a released class runs as its last release, and no draft is found. */
 export const releasesOnly: Project = {
   loadBundle: ({ isBuiltIn, isReleased, releases }) =>
     isReleased && !isBuiltIn ? releases!.at(-1)!.load() : undefined,
@@ -60,7 +60,7 @@ export const releasesOnly: Project = {
 };
 
 export interface VersionedMachineOptions {
-  /** Returns a copy that reports its bugs, and can notify events. */
+  /** Returns a copy of the machine that reports its bugs, and can notify events. */
   readonly connect: (machine: RegisteredMachine) => RegisteredMachine;
   readonly project: Project;
 }
@@ -79,9 +79,9 @@ export class VersionedMachine {
   readonly firstName: string;
   readonly #options: VersionedMachineOptions;
   readonly #definition: ClassDefinition;
-  /** Instances of other classes, or with other arguments or names, than the newest. */
+  /** Cached instances whose class, constructor arguments or names differ from those of the newest. */
   #others: RegisteredMachine[] = [];
-  /** The steps that lead to each class, by their start. */
+  /** Cached migration steps, by their target class and then by their {@link Start}. */
   readonly #steps = new Map<RegisteredMachine, Map<string, readonly MigrationStep[]>>();
   readonly #pinned = new RecentReleases();
   #active: RegisteredMachine;
@@ -149,7 +149,8 @@ export class VersionedMachine {
   }
 
   /**
-   * Returns the class that runs a table. A node without one must stop, or it would rewrite history.
+   * Returns the class whose code the group has activated with `table`. A node that lacks this class must
+   * stop, because other code would apply the log differently.
    *
    * @throws DecoraftError `SchemaMismatch`, also if the later switch to the newest class would lose data.
    */
@@ -160,7 +161,8 @@ export class VersionedMachine {
       if (!hasBehaviour(getDefinition(type).table, table)) continue;
       const runnable = this.#instantiate(type, table);
       if (findMismatch(runnable, table) !== undefined) continue;
-      // Such a field would be pending in this class, which resets its stored value. A class without it keeps that.
+      // After a rollback, the state may have fields that the active release lacks, and their values must stay. Skip
+      // a class that declares such a field: it would treat the field as not yet activated, and reset it.
       if (listFields(runnable.table).some((field) => ignoredFields.includes(field))) continue;
       const lost = findLostData(table, this.getMigrations(runnable.table, this.newest), this.newest);
       if (lost !== undefined) throw createMismatch(table, lost);
@@ -185,7 +187,7 @@ export class VersionedMachine {
   /**
    * Activates a class without changing its state.
    *
-   * @param table Fields of the class that are not in it become pending, the others part of the state.
+   * @param table Lists the fields that are part of the state. The class's other fields become `PendingFields`.
    */
   become(runnable: RegisteredMachine, table: ActivatedOperations | undefined): void {
     updatePendingFields(runnable, table);
@@ -201,20 +203,19 @@ export class VersionedMachine {
   passState(runnable: RegisteredMachine, table: ActivatedOperations): void {
     const before = this.#active;
     if (before === runnable) return;
-    // Left by a try that has failed.
+    // A failed earlier migration may have left rows for the new tables.
     initialRows.delete(runnable.instance);
     updatePendingFields(runnable, table);
     restoreMachineState(runnable, takeState(before, this.getMigrations(before.table, runnable), runnable));
   }
 
-  /** Prepares a class for the first activation. On some replicas, it may still have the state of a removed machine. */
+  /** Prepares a class for its first activation. On some replicas, it may still hold a removed machine's state. */
   initialize(runnable: RegisteredMachine, table: ActivatedOperations, { isReused = false }): void {
     initialRows.delete(runnable.instance);
     updatePendingFields(runnable, table);
     if (isReused) resetMachineState(runnable, runnable.initial);
   }
 
-  /** Frees the state that a class holds, unless the class is active. */
   freeState(runnable: RegisteredMachine): void {
     if (runnable === this.#active || runnable.hasKeys) return;
     initialRows.delete(runnable.instance);
@@ -234,7 +235,7 @@ export class VersionedMachine {
     return type && this.#instantiate(type, { arguments: args, names: this.#active.table.names });
   }
 
-  /** Returns the class of a pin, if this build has kept it. */
+  /** Returns the class that has the pinned hash for `part` of its fingerprint, if this build has kept that code. */
   findCode(part: string, { code, release, releaseId }: CodePin): MachineClass | undefined {
     for (const type of this.#listClasses({ id: releaseId, release })) {
       const fingerprint = getDefinition(type).table.code?.fingerprint ?? {};
@@ -285,7 +286,10 @@ export class VersionedMachine {
     return runnable;
   }
 
-  /** Old data needs two releases for each of its migrations, all at the same time, but hardly any of their libraries. */
+  /**
+   * Frees the libraries of a release that is neither active nor the newest. Each migration of old data loads
+   * two releases, and all are in the heap at the same time, but they use hardly any of their libraries.
+   */
   #shrink(runnable: RegisteredMachine): RegisteredMachine {
     const realm = findRealm(runnable.instance);
     if ([this.#active, this.#newest].every(({ instance }) => findRealm(instance) !== realm))
@@ -309,7 +313,8 @@ export class VersionedMachine {
       const before = load(migration?.from, version === first ? start : undefined);
       const { by } = migration!;
       const converter = by === undefined ? undefined : by === 'self' ? target : load(by);
-      // Types decide whether a migration fails, and a later class may widen them without a new fingerprint.
+      // Prefer the converter's own field types. They decide whether a migration fails, and a later class may
+      // widen them without a new fingerprint.
       const after = converter?.version === version + 1 ? converter : (steps[0]?.before ?? target);
       steps.unshift(createStep({ ...migration!, before, after, converter }));
     }
@@ -319,7 +324,7 @@ export class VersionedMachine {
 
 function updatePendingFields(runnable: RegisteredMachine, table: ActivatedOperations | undefined): void {
   const { initial, instance, pending } = runnable;
-  // A command may have changed them.
+  // A command may have changed the fields that were pending so far.
   pending.reset(instance);
   pending.replace(getPendingFields(runnable, table), initial);
 }

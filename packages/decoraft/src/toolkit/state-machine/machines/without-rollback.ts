@@ -44,8 +44,8 @@ export function findShallowCollections(instance: StateMachine): (() => Iterable<
 }
 
 /**
- * Whether the static list `$commandsThatClaim` of a class has this command. Such a command keeps a small record,
- * such as the request for a lock. It works on a full node, but counts for the quota of a user.
+ * Whether the static list `$commandsThatClaim` of a class has this command. Such a command stores a small
+ * record, such as the request for a lock. It works on a full node, but counts for the quota of a user.
  */
 export function claimsRoom(instance: StateMachine, command: string): boolean {
   const { $commandsThatClaim: commands } = instance.constructor as { $commandsThatClaim?: readonly string[] };

@@ -9,7 +9,7 @@ import type { Semantics } from '../semantics/versions.js';
 import type { MessageGroup, Messages } from './messages.js';
 import { Attempts } from './attempts.js';
 
-/** Chooses the letters that run in an entry: due timers, then waiting and ready mailboxes, then ranges. */
+/** Chooses the stored messages that run in an entry: due timers, then waiting and ready mailboxes, then ranges. */
 export class MessageRunner {
   readonly #core: MessageGroup;
   readonly #messages: Messages;
@@ -61,10 +61,9 @@ export class MessageRunner {
   }
 
   /**
-   * Runs messages and due timers at the end of an entry: first those whose wait has ended, and then those that have
-   * not been tried yet.
+   * Runs messages and due timers at the end of an entry: first from waiting mailboxes, then from ready ones.
    *
-   * @param limit The number of runs for each of these two, if the entry has added no messages.
+   * @param limit The most runs for each kind of mailbox. Messages that the entry adds raise it for ready mailboxes.
    */
   *runPending(limit: number): PausableWork {
     const { addedCount } = this.#messages;
@@ -83,7 +82,7 @@ export class MessageRunner {
     const { verdictCount } = calls;
     const lastIdBefore = this.#messages.state.lastId;
     let left = limit;
-    // When all ready mailboxes were skipped in a row, only chains that must pause are left.
+    // A chain of messages pauses until the next entry after `hopsPerEntry` hops. Stop if only such chains are left.
     let skippedInARow = 0;
     for (; left > 0 && skippedInARow < mailboxes.ready.size; left--) {
       yield;
@@ -102,7 +101,7 @@ export class MessageRunner {
     this.#isBehind ||= left === 0;
   }
 
-  /** Runs one round of steps, with the commands of the entities that they reach. */
+  /** Advances ranges (`sendEach` messages) within one entry's budget, and runs the commands that they send. */
   *runRanges(): PausableWork {
     const { calls, quotas, semantics } = this.#core;
     const { verdictCount } = calls;
@@ -114,7 +113,7 @@ export class MessageRunner {
       const { principal } = mailbox.first.message;
       const { cost, receivers } = quotas.runDeferred(principal, 'calls', () => this.#stepRange(mailbox));
       budget -= cost;
-      // These commands run before the next step, so that the ranges that they send go first.
+      // Run the step's commands before the next step, so that any ranges that they send go ahead of this range.
       for (const receiver of receivers) {
         yield;
         if (receiver.place?.kind === 'ready') yield* calls.step(() => this.#runFirst(receiver));
@@ -129,7 +128,7 @@ export class MessageRunner {
     return ranges.findNext(({ message }) => this.#core.quotas.mayRun(message.principal, 'calls'));
   }
 
-  /** Takes a step of the first range in a mailbox, or stops that range. Returns the mailboxes of its new messages. */
+  /** Advances the first range in a mailbox by one step, or stops it. Returns the mailboxes of the messages it sent. */
   #stepRange(mailbox: Mailbox): { readonly cost: number; readonly receivers: readonly Mailbox[] } {
     const { mailboxes } = this.#messages.state;
     const message = mailbox.first.message as RangeMessage;
@@ -141,7 +140,7 @@ export class MessageRunner {
     } else if (error) {
       this.#failRange(mailbox, error);
     } else if (obstacle !== undefined) {
-      // Most of these waits only set the pace, so the log does not report them.
+      // Ranges usually wait here only to limit their pace, so the node does not log this wait.
       mailbox.reason = { code: 'Overloaded', message: obstacle };
       mailboxes.wait(mailbox, { kind: 'step', sinceMs: this.#core.time });
       this.#requestQuotas(message);
@@ -154,7 +153,7 @@ export class MessageRunner {
     return { cost: 1, receivers: [] };
   }
 
-  /** Requests a turn for the user of a range that a full quota has stopped. That entry has its current quotas. */
+  /** If a full quota has stopped a range, requests a `user-turns` entry, which has the user's current quotas. */
   #requestQuotas(message: RangeMessage): void {
     const { quotas } = this.#core;
     const { principal } = message;
@@ -162,10 +161,11 @@ export class MessageRunner {
     if (quotas.getMinRangeHops(principal) === Infinity) quotas.hold(principal);
   }
 
-  /** Ends the wait of a range. If its obstacle is still there, it has delayed the range of another user for too long. */
+  /** Resumes a waiting range. If it is still blocked, it fails: it has delayed another user's range for too long. */
   #wakeRange(mailbox: Mailbox): void {
     const quotas = this.#core.principal?.quotas;
-    // Most steps run in entries without a user, where the old quotas would stop the range again.
+    // Store the user's current quotas in the range. Most steps run in entries without a user, where the old
+    // quotas would stop the range again.
     if (quotas && !this.#attempts.mayHaveOldQuotas(mailbox.first.message))
       this.#messages.state.mailboxes.renewQuotas(mailbox, quotas);
     const obstacle = this.#messages.ranges.findObstacle(mailbox.first.message);
@@ -182,8 +182,8 @@ export class MessageRunner {
   }
 
   /**
-   * Checks up to `limit` waiting mailboxes in turn, until each has been checked since the last change. A letter runs
-   * before the next check, so that room for one letter does not wake all of them.
+   * Checks up to `limit` waiting mailboxes, until each has been checked since the last change. A message that
+   * can continue runs before the next check, so that room for one message does not wake all mailboxes.
    */
   *#runWaiting(limit: number): PausableWork {
     const { state } = this.#messages;
@@ -221,14 +221,14 @@ export class MessageRunner {
   #mayContinue(mailbox: Mailbox): boolean {
     const { isShared, need } = mailbox;
     const { message } = mailbox.first;
-    // The room may be gone again at the user's turn, so the mailbox keeps its need until then. A shared mailbox
-    // cannot wait for a turn, because it has the messages of other users.
+    // If the user must wait for its turn (a `user-turns` entry), keep waiting with the same need: the room may be
+    // gone again by then. A shared mailbox must not wait for a turn, because it has other users' messages.
     if (!isShared && !this.#core.quotas.mayRun(message.principal, 'calls')) return false;
     if (this.#getWaitEndMs(mailbox) <= this.#core.time) return true;
     return isMet(this.#core, need, message);
   }
 
-  /** Runs the first letter of a mailbox, unless another letter or its user's turn must come first. */
+  /** Runs the first message of a mailbox, unless it must wait for an earlier message or for a `user-turns` entry. */
   #runFirst(mailbox: Mailbox): void {
     const { mailboxes } = this.#messages.state;
     const { message } = mailbox.first;
@@ -242,7 +242,7 @@ export class MessageRunner {
     }
     if (!this.#core.quotas.mayRun(message.principal, 'calls')) return this.#attempts.holdFirst(mailbox);
     if (this.#messages.ranges.isObsolete(message)) return mailboxes.shift(mailbox);
-    // The letter stays in its mailbox during the attempt. If it has to wait, it is still ahead of all later ones.
+    // The message stays in its mailbox during the attempt. If it has to wait, it is still ahead of all later ones.
     const failure = this.#attempts.attempt(message, {
       hasFullLimit: mailbox.isWaiting && mailbox.need.kind === 'full-limit',
       isOverdue: this.#attempts.getDeadlineMs(mailbox, 'overdueMs') <= this.#core.time,

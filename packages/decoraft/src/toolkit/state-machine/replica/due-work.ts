@@ -18,7 +18,6 @@ export function getNextWorkMs(state: ReplicaState): number {
   return dueMs;
 }
 
-/** Does the work that is due before the entry's proposal. */
 export function* runDue(state: ReplicaState, limit: number, isIdle: boolean): PausableWork {
   if (state.features.ownership.isFrozen) {
     if (isIdle) yield* continueUpgrades(state);
@@ -26,7 +25,7 @@ export function* runDue(state: ReplicaState, limit: number, isIdle: boolean): Pa
   }
   yield* fireTimers(state, limit);
   if (state.entities.nextDueMs <= state.time) yield* state.entities.fireTimers(limit);
-  // In an entry with commands, a round of background work would delay those.
+  // Background work only runs in entries that just advance the time, so that it delays no command.
   if (isIdle && state.tables.nextDueMs <= state.time) state.tables.collectGarbage();
   if (isIdle) yield* state.sweeps.runDue();
   if (isIdle && state.upgrades.nextDueMs <= state.time) yield* continueUpgrades(state);
@@ -52,7 +51,8 @@ function* fireTimers(state: ReplicaState, limit: number): PausableWork {
 
 /** Releases what ended sessions hold: first their subscriptions, then whatever machines hold for them. */
 export function* releaseSessions(state: ReplicaState, limit: number): PausableWork {
-  // After a restore, entities may still arrive that hold something for an ended session.
+  // Wait until the group has all its state: after a restore, entities may still arrive that hold items of an
+  // ended session.
   if (!state.features.ownership.isReady) return;
   let left = limit;
   for (let session = state.sessions.firstEnded; session && left > 0; session = state.sessions.firstEnded) {

@@ -65,8 +65,8 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> extends Repl
   }
 
   /**
-   * Applies the next entry: first due timers and ended sessions, as many as one entry handles, then its
-   * proposal, then messages. An entry that defers work only has its proposal.
+   * Applies the next entry: first a limited number of due timers and ended sessions, then its proposal, then
+   * messages. If the leader has marked the entry with `defersWork`, only its proposal runs.
    *
    * @throws DecoraftError `SchemaMismatch` if this build cannot decode or run the entry. The owner must then
    *   stop the replica. It must also stop after an error of the disk.
@@ -89,7 +89,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> extends Repl
       if (applied) this.started = undefined;
       return applied;
     } finally {
-      // A command may have caught the error.
+      // Throw any disk error here, because the user's command may have caught it.
       this.rows.assertHealthy();
     }
   }
@@ -117,9 +117,9 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> extends Repl
    * log time, sessions with cached replies, subscriptions with undelivered events, timers and machines.
    * The head is encoded immediately.
    *
-   * A machine is encoded piece by piece while the view is read, and its
-   * commands copy each object before its first change. If their changes are invisible, the next command
-   * settles the whole rest first, unless {@link settleViews} has done so before.
+   * Machines are encoded gradually while the view is read, so commands copy each object before its first
+   * change. That is impossible for a machine whose changes cannot be observed. Its next command first encodes
+   * or copies the whole rest, unless {@link settleViews} has done so before.
    *
    * @returns A view that must be read to its end or closed.
    * @throws DecoraftError `InvalidArgument` naming machine and field if a value is not data; `Cancelled` while a
@@ -136,7 +136,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> extends Repl
   }
 
   #createView({ hasTexts }: { readonly hasTexts: boolean }): ReplicaView {
-    // A snapshot covers whole entries.
+    // A snapshot covers whole entries, so finish a paused entry first.
     if (this.applied < this.visibleIndex && !this.started?.work.resume(() => this.calls.isSuspended))
       throw new DecoraftError(
         'Cancelled',
@@ -146,9 +146,9 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> extends Repl
   }
 
   /**
-   * Settles the views of machines with invisible changes piece by piece, so that the next command does not
-   * have to do it at once. Wait for it before applying the next entry if a blocked event loop is worse than
-   * slower commands.
+   * Gradually encodes or copies, for the open views, the machines whose changes cannot be observed. Otherwise
+   * their next command does all of that at once. Await this before applying the next entry if a blocked event
+   * loop is worse than slower commands.
    *
    * @param yieldToEventLoop Awaited after every piece. Apply and restore nothing until the promise resolves.
    */
@@ -247,7 +247,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> extends Repl
   /**
    * Runs a query on the current state. The errors of the call are part of the outcome.
    *
-   * @throws DecoraftError `Unavailable` if this replica cannot read its rows. Another one may have a result.
+   * @throws DecoraftError `Unavailable` if this replica cannot read its rows. Another replica may have a result.
    */
   query(call: Call, checkAccess?: CheckAccess): Outcome {
     try {
@@ -274,7 +274,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> extends Repl
     }
   }
 
-  /** After a failed read, no error is a result: the user's code or an access rule may have wrapped that failure. */
+  /** Throws instead if a read of rows has failed: `thrown` may be that failure, wrapped by user code or a rule. */
   #toFailure(call: Call, thrown: unknown): Outcome {
     this.rows.assertReadable();
     return toErrorOutcome(this.codec, this.queries.explainRefusal(call, thrown));
@@ -291,11 +291,11 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> extends Repl
     const { perCommand, perEntry } = this.semantics.dueWork;
     const isBackground = kind === 'advance-time' || kind === 'split.deliver' || kind === 'user-turns';
     const limit = isBackground ? perEntry : perCommand;
-    // The entry that makes a group ready runs no messages yet. It moves the log time after its start, so their
-    // commands would see the old time.
+    // The entry that makes a group ready runs no messages. Its proposal moves the log time, but the commands
+    // of its messages would still see the time from the start of the entry.
     const wasReady = this.features.ownership.isReady;
     if (kind !== 'advance-time' || getNextWorkMs(this) <= this.time) this.messages.noteChange();
-    // A switch may replace the very code that is due.
+    // Run no due work before a switch of releases, which may replace the code that is due.
     const mayRunDue = !this.defersWork && kind !== 'agree-machines';
     if (mayRunDue && this.nextDueMs <= this.time) yield* runDue(this, limit, kind === 'advance-time');
     this.#payer = this.principal;
@@ -321,7 +321,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> extends Repl
     this.digest.endEntry(index);
   }
 
-  /** Each command is a step. `UserCalls.step` would add a generator and a closure to each. */
+  /** Runs each command as one step. Inlines `UserCalls.step`, to save a generator and a closure per command. */
   *#runBatch({ calls: batch, origin }: CommandProposal, entry: LogEntry): PausableWork<Applied> {
     const { calls } = this;
     const { acknowledged, sequence, session } = origin;
@@ -364,7 +364,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> extends Repl
     }
   }
 
-  /** Repeats the checks of the leader, which may not have applied the entry that opened the session. */
+  /** Checks the session again: the leader may have checked it before applying the entry that opened it. */
   #assertOwnSession(session: SessionId | undefined): void {
     if (session !== undefined) this.features.ownership.assertReady(session);
     if (session === undefined || !this.principal || !this.sessions.isForeign(session, this.principal)) return;

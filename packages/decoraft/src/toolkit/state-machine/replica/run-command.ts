@@ -20,7 +20,7 @@ import { runCommand } from '../transaction/pipeline.js';
 /**
  * Receives each command of a client, timer or message after its run. Must not throw or touch the state.
  *
- * @param hadObstacle Whether the command has met a shortage or a transient error.
+ * @param hadObstacle Whether the command has hit a limit or quota, or a transient error.
  */
 export type CommandListener = (
   call: Call,
@@ -31,7 +31,7 @@ export type CommandListener = (
 
 type EntryPosition = Pick<CommandPosition, 'index' | 'term' | 'time' | 'seed' | 'ordinals'>;
 
-/** For runs whose results are discarded. */
+/** The random seed for trial runs, whose results are discarded. */
 const TRIAL_SEED = new Uint8Array(16);
 
 interface Core extends CommandGroup {
@@ -45,8 +45,8 @@ export interface CommandListeners extends ChangeListeners {
 }
 
 /**
- * Runs the commands of one entry: those of due timers first, then those in the entry or the `sessionEnded()`
- * methods, then messages. It admits each to the pipeline of `transaction/pipeline.ts`, and turns the result into an outcome.
+ * Runs the commands of one entry: due timers first, then the entry's own commands or `sessionEnded()`
+ * methods, then messages. Passes each to `transaction/pipeline.ts`, and turns its result into an outcome.
  */
 export class CommandRunner {
   /** Set by a replay. Receives each command or hook that has succeeded. Must not throw or touch the state. */
@@ -64,7 +64,6 @@ export class CommandRunner {
     this.#core = core;
   }
 
-  /** The index of the entry being applied. */
   get index(): number {
     return this.#entry.index;
   }
@@ -74,7 +73,6 @@ export class CommandRunner {
     return this.#entry;
   }
 
-  /** Starts an entry: sets the position for its commands. */
   begin({ index, term }: LogEntry, time: number, seed: Uint8Array): void {
     this.#entry = { index, term, time, seed, ordinals: { next: 0 } };
   }
@@ -123,7 +121,7 @@ export class CommandRunner {
       const error = toErrorOutcome(codec, reason);
       if (reason instanceof ShortageError)
         return { kind: 'no-room', error, shortage: reason.shortage, nextPayer: command.nextPayer };
-      // A valid call only fails before its start if its instance cannot run yet.
+      // A failure before the start is transient if the call is valid: then its instance just cannot run yet.
       const isTransient = command.hasBegun
         ? command.transientError !== undefined
         : !(thrown instanceof CallFailed) && bound?.accepts(message.args) === true;
@@ -175,7 +173,7 @@ export class CommandRunner {
       return codec.decode(result) === 'more';
     } catch (thrown) {
       if (thrown === SUSPENDED) throw thrown;
-      // The receiver of a nested call is not deployed yet. Without another try, the session would hold its items forever.
+      // The receiver of a nested call is not deployed yet. Retry later, or the session holds its items forever.
       if (command.transientError?.code === 'Unavailable') return true;
       const { code, message } = toErrorOutcome(codec, thrown);
       const { index } = position;
@@ -212,7 +210,7 @@ export class CommandRunner {
     };
   }
 
-  /** Returns a position that no command has had, because commands derive new keys from it. */
+  /** Returns a position for a trial run. It must be unused, because commands derive new keys from their position. */
   peekPosition(session: SessionId, principal: Principal | undefined): CommandPosition {
     const { index, term, time } = this.#entry;
     const { semantics } = this.#core.machines.activations;

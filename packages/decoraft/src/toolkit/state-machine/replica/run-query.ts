@@ -63,11 +63,11 @@ interface Query {
   readonly principal: Principal | undefined;
 }
 
-/** The remembered parts of a query or rule may run again without it. Their time must still count for it. */
+/** Metrics of a live query or rule. Its cached parts, such as nested calls, may rerun alone but still count for it. */
 interface LiveObservers {
   /** For a query: measures all the work for one result. */
   readonly whole?: CommandObserver | undefined;
-  /** For a rule, whose own runs the guard measures: measures each part that runs alone. */
+  /** For an access rule: measures each part that reruns alone. The `Guard` measures the runs of the rule itself. */
   readonly parts?: CommandObserver | undefined;
 }
 
@@ -110,8 +110,8 @@ export class QueryRunner {
   }
 
   /**
-   * Runs a `@qry` method for accepted work of a principal. As for a message, the method may be internal, and
-   * neither roles nor `input` schemas apply. Throws like {@link run}.
+   * Runs a `@qry` method on behalf of a principal, for work that the group has already accepted. As for a message,
+   * the method may be internal, and neither roles nor `input` schemas apply. Throws like {@link run}.
    *
    * @param caller `isGuarded` is whether the receiver's `access` must admit the principal.
    */
@@ -136,13 +136,13 @@ export class QueryRunner {
     });
   }
 
-  /** If a staged release may accept a query that the active one has refused, makes its client wait for the switch. */
+  /** If a release that awaits activation may accept a refused query, makes the client wait for that release. */
   explainRefusal(call: Call, thrown: unknown): unknown {
     const { machines } = this.#options;
     const staged = machines.staged.of(machines.translateId(call.machine))?.table;
     const operation = staged?.operations.get(call.operation);
     if (!staged || !operation || !hasCode(thrown, 'SchemaMismatch', 'Unimplemented')) return thrown;
-    // The data has the active contract, to which the client may still adapt.
+    // Keep the error's data: it describes the active contract, to which the client may still adapt.
     const { code, data } = DecoraftError.from(thrown);
     const problem = `${staged.name}.${operation.name} needs release ${staged.release}, which waits for its indexes`;
     return new DecoraftError(code, problem, { data: { ...(data as object), isNotReady: true } });
@@ -155,14 +155,14 @@ export class QueryRunner {
       return work(nested);
     } finally {
       nested.close();
-      // A rule that could not read has refused, although another node may admit its caller.
+      // A disk error makes a rule refuse. Throw the disk error instead, because another node may admit the caller.
       this.#options.rows.assertReadable();
     }
   }
 
   /**
-   * Runs an access rule for a call that has just arrived, within the limits of a call. For a live query, an admission is
-   * remembered until something changes that the rule has read.
+   * Runs an access rule for a call that has just arrived, within the limits of a call. For a live query, an
+   * admission is remembered until something changes that the rule has read.
    *
    * @param name `access`, or the name of the index that has the rule.
    * @param id Identifies all that the rule receives, except for the principal and the state.
@@ -188,11 +188,12 @@ export class QueryRunner {
     const { machine: active, name, where } = bound;
     const range = args[0] as IndexRange;
     const own = indexes.machines.get(active.id)!;
-    // Only the part that holds a partition can run the rule, which may read its entities.
+    // In a split group, only the shard that holds the partition can run the rule, which may read its entities.
     const redirect = own.findRedirect(name, range);
     if (redirect) return () => redirect;
     const rule = { machine: active, method: `the access rule of ${where}`, principal };
-    // A narrower rule applies before the group has upgraded. A wider one may rely on other keys.
+    // Check the rules of both the active and the newest class. So a stricter new rule applies before the group has
+    // upgraded. A more permissive rule waits for the upgrade, because it may rely on other index keys.
     for (const machine of principal ? new Set([active, machines.find(active.id)!.newest]) : []) {
       const method = machine.operations.get(bound.operation.id);
       if (!method || !isIndex(method)) continue;
@@ -238,7 +239,7 @@ export class QueryRunner {
     });
   }
 
-  /** Returns the result of `run`, or a remembered one. */
+  /** Returns the remembered result of this part of a live query if it is still valid, or else calls `run`. */
   #resolve(part: Part, call: UserCall, run: () => unknown, observers: LiveObservers): unknown {
     const { calls, codec, live, machines } = this.#options;
     const { method, principal } = call;
@@ -256,7 +257,7 @@ export class QueryRunner {
       return measure(observers.whole, () => calls.runLocal(call, attempt), hasErrorOutcome);
     };
     const describeFault = (thrown: unknown): Outcome | undefined => {
-      // After earlier faults, a caller has a shorter time limit than the others.
+      // Do not share a timeout that only this caller may get: its earlier faults can shorten its time limit.
       const isCertain = thrown instanceof CallFailed && !thrown.mayBeInnocent;
       return isCertain && part.kind === 'root' ? toErrorOutcome(codec, thrown) : undefined;
     };
@@ -270,7 +271,8 @@ export class QueryRunner {
       try {
         return toKeptOutcome(this.#runMethod(query));
       } catch (thrown) {
-        // No read shows when a release arrives. So the result is not watched, and its caller repeats the query.
+        // The query needs a release that is not active yet, and an activation changes nothing that it has
+        // read. So throw: the result is then not watched, and the caller repeats the query.
         if (isNotReady(thrown)) throw thrown;
         return toErrorOutcome(codec, addLineOfWrite(thrown));
       }
@@ -294,7 +296,7 @@ export class QueryRunner {
           return readUserValue(() => codec.encode(bound.trim(run.unwrapResult(result))));
         });
       } catch (thrown) {
-        // The data of the error counts as read, and its getters must run within the limits.
+        // Copy the error here: live queries must record the reads of its data, and its getters need the limits.
         throw detachError(codec, thrown);
       }
     };
@@ -310,7 +312,7 @@ export class QueryRunner {
       throw thrown;
     } finally {
       nested.close();
-      // The query may have caught the error.
+      // Throw any disk error here, because the user's query may have caught it.
       rows.assertReadable();
     }
   }
@@ -336,7 +338,7 @@ function measure<Result>(
 const hasErrorOutcome = (resolved: { readonly value: unknown } | undefined): boolean =>
   (resolved?.value as Outcome | undefined)?.kind === 'error';
 
-/** The error of a client's query is not replicated, so it can name the line of a refused write. */
+/** Adds the source line of a refused write to the error. That is safe, because a query's error is not replicated. */
 function addLineOfWrite(thrown: unknown): unknown {
   const line = findLineOfWrite(thrown);
   if (line === undefined) return thrown;

@@ -42,7 +42,7 @@ import type { Topic } from '../events/topic.js';
 import type { StagedRelease } from '../machines/staged-releases.js';
 
 /**
- * Behaviour that the core of a replica also works without, so every member is optional. Hooks are synchronous.
+ * The hooks of one feature. The core also works without them, so every member is optional. Hooks are synchronous.
  * Unless noted otherwise, they run while an entry is applied, must be deterministic, and must not throw.
  */
 export interface ReplicaFeature {
@@ -60,14 +60,14 @@ export interface ReplicaFeature {
   readonly erased?: ErasedData;
   readonly runs?: StoredRuns;
   readonly groupTables?: readonly GroupTable[];
-  /** The machines whose timers wait for an import, although their messages run. The feature changes it in place. */
+  /** Machines whose timers wait for an import; their messages still run. The feature changes this map in place. */
   readonly heldTimers?: ReadonlyMap<MachineId, unknown>;
   /**
    * The machines whose timers and messages must not run. The feature changes this one set in place, stores it in
    * snapshots, and calls `Messages.wakeResumed` after a removal.
    */
   readonly pausedMachines?: ReadonlySet<MachineId>;
-  /** Called before each command. Returns `undefined` if it is free, and throws `ShortageError` to refuse it. */
+  /** Called before each command. Returns `undefined` if nothing is charged; throws `ShortageError` to refuse it. */
   readonly openMeter?: (command: BegunCommand) => CommandMeter | undefined;
   /** The log time at which {@link runDue} has work. Read for every entry. */
   readonly nextDueMs?: number;
@@ -80,14 +80,14 @@ export interface ReplicaFeature {
   runDue?(limit: number, isIdle: boolean): PausableWork | void;
   /** Called at registration, and for each later draft of the class. Throws to refuse it. */
   checkClass?(newest: RegisteredMachine): void;
-  /** Called after a snapshot. Throws `SchemaMismatch` if this build cannot continue from it, which stops the node. */
+  /** Called after a snapshot is restored. If this build cannot run it, throws `SchemaMismatch` to stop the node. */
   restored?(): void;
   sessionOpened?(session: Session): void;
   /** Called when an ended session has released everything that it held. */
   sessionRemoved?(id: SessionId): void;
-  /** Limits, activated versions or the events that a sink takes may have changed. */
+  /** Called when limits, activated versions or the events that an `EventSink` takes may have changed. */
   settingsChanged?(): void;
-  /** Called when a machine has lost its data. From then on, some replicas may run a build without it. */
+  /** Called when a machine was removed with its data. From then on, some replicas may run a build without it. */
   machineRemoved?(machine: MachineId): void;
   /** Called after {@link machineRemoved} and {@link settingsChanged}, but not in the parts of a split group. */
   removalAnnounced?(machine: MachineId): void;
@@ -105,7 +105,7 @@ export interface GroupTable<Row = never> {
   list?(): Iterable<object>;
   /** Returns the reason why the group cannot take the rows, with the remedy. */
   findObstacle?(): string | undefined;
-  /** Returns the result that {@link adopt} would have. Needed if it may keep other data. */
+  /** For a dry run: returns the result that {@link adopt} would have. Needed if `adopt` may keep other data. */
   compare?(rows: readonly Row[]): readonly ImportStatus[];
   /** Stores rows whose type was checked. Changes nothing if it throws. */
   adopt(rows: readonly Row[]): readonly ImportStatus[];
@@ -116,7 +116,7 @@ export type EntryHandlers<Entry extends Proposal> = {
   readonly [Kind in Entry['kind']]: (proposal: Entry & { readonly kind: Kind }) => EntryResult;
 };
 
-/** A handler is one step of its entry. If it has several calls of the user's code, it returns further steps. */
+/** A handler is one step, so it may call user code once. For more calls, it returns a generator of further steps. */
 export type EntryResult = Uint8Array | PausableWork<Uint8Array> | void;
 
 /** Handles the calls of a system machine. Its class only declares their arguments and roles. */
@@ -140,8 +140,9 @@ export interface CheckContext {
   /** The owner of the call's session. */
   readonly principal?: Principal | undefined;
   /**
-   * Whether the call repeats a command that has run. Its caller must receive the first reply, whatever the
-   * schemas decide now. Refused arguments are replaced, in case that reply is gone by then.
+   * Whether the call repeats a command that has run. Its caller must receive the first reply, even if a
+   * schema refuses the arguments by now. Refused arguments are then replaced, so that they cannot run if that
+   * reply is gone.
    */
   readonly isApplied?: boolean;
 }
@@ -155,7 +156,7 @@ export interface FirstUse {
 
 /** Defines which keys and sessions this group serves, if it shares them with other groups. */
 export interface Ownership {
-  /** Whether other groups may send calls to this one. */
+  /** Whether other groups, the *neighbours*, may send calls to this one. */
   readonly hasNeighbours: boolean;
   /** The group from which a split has created this one; empty for a root. */
   readonly parent: string;
@@ -163,7 +164,7 @@ export interface Ownership {
   readonly isChild: boolean;
   /** False while the state of the group is still arriving from another. No code of a machine may run then. */
   readonly isReady: boolean;
-  /** True while the group is about to switch to a release together with others. No state of a machine may change then. */
+  /** True while the group prepares to switch releases together with others. No machine's state may change then. */
   readonly isFrozen: boolean;
   /** Whether keys have moved to other groups, with their subscriptions. */
   readonly hasHandedOver: boolean;
@@ -178,7 +179,7 @@ export interface Ownership {
   assertHolds(machine: MachineId, key: string): void;
   /** @throws DecoraftError `Unavailable` until the group {@link isReady}, and has received the session. */
   assertReady(session?: SessionId): void;
-  /** @throws DecoraftError `InvalidArgument` if the group {@link isChild}. The message says that it cannot do `action`. */
+  /** @throws DecoraftError `InvalidArgument`, naming the refused `action`, if the group {@link isChild}. */
   assertRoot(action: string): void;
   /** @throws DecoraftError `Unavailable` while the group {@link isFrozen}. */
   assertNotFrozen(): void;
@@ -197,14 +198,14 @@ export interface Ownership {
   /** Returns the messages that a neighbour has not confirmed; by default, those of all neighbours. */
   getOutgoing(neighbour?: string): Backlog;
   forward(neighbour: string, message: Message): void;
-  /** Sends a copy of a new range towards each other group that may hold some of its entities. */
+  /** Sends a copy of a new `sendEach` message towards each other group that may hold some of its entities. */
   spread(message: RangeMessage): void;
-  /** Returns `Outcome.rangeSlots` for the messages of a command; `undefined` if no range among them leaves this group. */
+  /** Returns `Outcome.rangeSlots` for a command's messages; `undefined` if no `sendEach` leaves this group. */
   findSpreadSlots(messages: readonly NewMessage[]): SlotRange | undefined;
   readonly backlogs?: UserBacklogs;
   /** Whether the machines that this class may send messages to are active in the other groups. */
   mayActivate(own: RegisteredMachine): boolean;
-  /** Returns the neighbours for which the switch to a staged release must wait. */
+  /** Returns the neighbours that delay the switch to a staged release, that is, a release awaiting activation. */
   listAwaited(release: StagedRelease): readonly string[];
   /** Called when only other groups could delay the switch to a staged release. Returns whether it may happen now. */
   prepareSwitch(release: StagedRelease): boolean;
@@ -218,13 +219,13 @@ export interface Ownership {
 export interface UserBacklogs {
   /** The messages that no neighbour has confirmed yet. */
   readonly outgoing: Pick<Ledger, 'entries' | 'get' | 'total'>;
-  /** Returns the highest result of `GroupLedger.getExhausted` that another group has reported, or 0. */
+  /** Returns the highest used-up message allowance (`GroupLedger.getExhausted`) that another group reports, or 0. */
   getRemote(user: string): number;
-  /** The same for `GroupLedger.getOverdrawn`. */
+  /** Like {@link getRemote}, for `GroupLedger.getOverdrawn`: the user's amount there, if it exceeds the quota. */
   getRemoteDebt(user: string, holding: DebtHolding): number;
-  /** The same for `GroupLedger.getMinRangeHops`. */
+  /** Like {@link getRemote}, for `GroupLedger.getMinRangeHops`: the hops that a `sendEach` needs to continue. */
   getRemoteRangeHops(user: string): number;
-  /** Updates the reports of this group at once. */
+  /** Updates at once the amounts that this group reports to the other groups. */
   review(): void;
 }
 
@@ -263,7 +264,7 @@ const OWNS_EVERYTHING: Ownership = {
 
 /** The topics of subscriptions that outlive their sessions. */
 export interface NamedTopics {
-  /** Whether the group has any. */
+  /** Whether the group has any such subscription. */
   readonly isActive: boolean;
   readonly all: readonly {
     readonly name: string;
@@ -272,9 +273,9 @@ export interface NamedTopics {
     /** The consumer that receives its events. */
     readonly active: { readonly session: SessionId } | undefined;
   }[];
-  /** Returns the limits of a topic's pending events; `undefined` unless the topic is one of these. */
+  /** Returns the limits of a topic's pending events; `undefined` unless it belongs to a named subscription. */
   findLimits(key: string): Pick<GroupLimits, 'pendingEventBytes' | 'pendingEvents'> | undefined;
-  /** Returns the key under which an event was published; `undefined` unless the topic is one of these. */
+  /** Returns the key under which an event was published; `undefined` unless the topic is of a named subscription. */
   findEventKey(topic: Topic, number: number): string | undefined;
   list(): readonly NamedSubscriptionRecord[];
   describeOldest(name: string): OldestEventRecord | undefined;
@@ -309,7 +310,7 @@ const NOTHING_ERASED: ErasedData = {
   inherit() {},
 };
 
-/** Reads and changes the encoded states of runs, for the tools that visit all entities without waking them. */
+/** Reads and changes encoded workflow runs, for tools that visit all entities without instantiating them. */
 export interface StoredRuns {
   /** Returns `undefined` unless the state is that of a run. */
   read(machine: RegisteredMachine, state: Uint8Array): StoredRun | undefined;
@@ -331,9 +332,9 @@ export interface StoredRun {
   readonly principal: LoggedPrincipal | undefined;
   /** The run that has started this one as its child. */
   readonly parent: EntityAddress | undefined;
-  /** The users whose signals wait in it. */
+  /** The users whose signals are queued in this run. */
   readonly senders: readonly string[];
-  /** Fails the step of the parent, unless this run has ended. Only an entry may call this. */
+  /** Fails the parent's step that awaits this run, unless this run has ended. Only call it while applying an entry. */
   failParent(error: MessageError): void;
 }
 
@@ -355,7 +356,7 @@ export interface RuleRunner {
 
 /** The use of a method, an event or an index. */
 export interface AccessRequest {
-  /** The entity, if a rule may read its state. Otherwise its class is enough. */
+  /** The entity, if a rule may read its state. Otherwise the machine of its class is enough. */
   readonly machine: RegisteredMachine;
   /** Absent for an index, a single machine, and the events of all keys. */
   readonly key?: string | undefined;
@@ -363,7 +364,7 @@ export interface AccessRequest {
   readonly method: Pick<Operation, 'kind' | 'name'> & Partial<Pick<Operation, 'id'>>;
   /** Set for an index. */
   readonly range?: IndexRange;
-  /** Set for a call with `ref`, whose roles no node has checked at its arrival. */
+  /** Set for a call through `ref`. Its roles are still unchecked, because it has not arrived from a client. */
   readonly nested?: Operation;
 }
 
@@ -381,7 +382,7 @@ export interface Guard {
   checkSubscriber(proposal: SubscribeProposal, key: string, caller: Principal): void;
   /** Whether a change of the instance may end subscriptions. */
   hasSubscribersToCheck(instance: RegisteredMachine): boolean;
-  /** Checks those subscribers after a command has succeeded, before its events are published. */
+  /** Checks the instance's subscribers again after a command has succeeded, before its events are published. */
   changed(instance: RegisteredMachine): void;
 }
 
@@ -393,13 +394,13 @@ export interface Holder {
   listUsers(): Iterable<string>;
 }
 
-/** A command whose instance is awake. */
+/** A command whose single machine or entity is instantiated and ready to run. */
 export type BegunCommand = InstanceCall & ObstructedCommand;
 
 /** Charges the data that one command adds. */
 export interface CommandMeter {
   readonly observer: WriteObserver | undefined;
-  /** Whether the command must run without an undo log. */
+  /** Whether the command must run without an undo log, and roll back from a copy of the state instead. */
   readonly needsCheckpoint: boolean;
   /** Called before a run without an undo log. */
   beforeCheckpoint(): void;
@@ -410,7 +411,7 @@ export interface CommandMeter {
   commit(addedRowBytes: number): void;
 }
 
-/** The features of a replica, indexed by seam, so that a command visits none that it does not need. */
+/** The features of a replica, indexed by hook, so that a command only visits the features that it needs. */
 export class Features {
   readonly all: ReplicaFeature[] = [];
   readonly entries = new Map<string, (proposal: Proposal) => EntryResult>();

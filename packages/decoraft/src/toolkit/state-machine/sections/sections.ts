@@ -77,7 +77,7 @@ export function createSection<State>(section: DataSection<State>): Section {
   };
 }
 
-/** Whether the name of a section, or the kind of an entry, is that of a feature which a node may lack. */
+/** Whether a section name or an entry kind belongs to an optional feature. Only those contain a dot. */
 export const isOfFeature = (name: string): boolean => name.includes('.');
 
 /** @param name The name of the feature, or of one of its entries or sections. */
@@ -120,7 +120,7 @@ export function readSection<Result>(name: string, read: () => Result): Result {
   try {
     return read();
   } catch (cause) {
-    // The build is at fault, so the snapshot must not count as damaged.
+    // `SchemaMismatch` means that this build cannot run the snapshot, so do not report the snapshot as damaged.
     if (cause instanceof DecoraftError && cause.code === 'SchemaMismatch') throw cause;
     const message = `cannot read the ${name} of the snapshot: ${getErrorMessageWithoutCode(cause)}`;
     throw new DecoraftError('Corrupted', message, { cause });

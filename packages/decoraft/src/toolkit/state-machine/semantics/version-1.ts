@@ -19,7 +19,7 @@ export const VERSION_1 = {
   /** Whether a new group adds an offset to the indexes that it shows: see `replica/index-offset.ts`. */
   founding: { offsetsIndexes: false },
 
-  /** Whether an import can store collections, messages and the like: see `ImportedWhole`. */
+  /** Whether an import takes data that must be stored at once, such as a collection or messages: `ImportedWhole`. */
   imports: { takesWholes: false },
 
   /**
@@ -37,7 +37,7 @@ export const VERSION_1 = {
   sessions: {
     /** The sessions above the group's limit, for nodes and operators. */
     reserved: 1_000,
-    /** The number of tickets that are kept after their sessions have ended. */
+    /** A ticket identifies a request to open a session. This many are kept after their sessions have ended. */
     maxEndedTickets: 4_096,
     /** See `protocol/brief-sessions.ts`. */
     mayBeBrief: false,
@@ -62,12 +62,12 @@ export const VERSION_1 = {
   messages: {
     /** The ages at which a message that delays another user may fill more of a quota, and at which it fails. */
     blocking: { overdueMs: 2_000, failsMs: 30_000 },
-    /** The most mailboxes of one user that wait for a try with the full time limit. */
+    /** The most mailboxes of one user that wait to retry with the full time limit, which faults had shortened. */
     maxWaitingForFullLimit: 1_000,
-    /** The pause before such a try, which starts again when another try of that user has had a fault. */
+    /** The pause before such a retry. It starts again when another such retry of that user has had a fault. */
     fullLimitPauseMs: 5_000,
     /**
-     * For each message that an entry has added, it may run this many more letters than other entries. Otherwise
+     * For each message that an entry has added, it may run this many more messages and due timers. Otherwise
      * clients could add messages faster than the group runs them.
      */
     runsPerAdded: 100,
@@ -77,11 +77,11 @@ export const VERSION_1 = {
     hopsPerEntry: 16,
     /** The largest encoded result or error that a reply can carry, and the largest value in a journal. */
     maxReplyBytes: 256 * KIB,
-    /** A machine without rollback may fill this multiple of the room for dead letters: see `Messages.#attempt`. */
+    /** A machine without rollback may fill this multiple of the room for dead letters: see `Attempts.attempt`. */
     reserveWithoutRollback: 2,
     /**
-     * The room for dead letters whose receiver did not exist, as `weighCall` counts them. Users share it, and all other
-     * callers have as much again.
+     * The room for dead letters whose receiver did not exist, as `weighCall` counts them. All users share one
+     * room of this size, and all other callers share a second one.
      */
     maxLate: 20_000,
     /**
@@ -93,7 +93,7 @@ export const VERSION_1 = {
       largeChain: 2,
       /** A message or timer that sends to a receiver whose mailbox is large already. */
       largeMailbox: 3.5,
-      /** A client, even if nearly all pending messages belong to chains, which its own limits do not count. */
+      /** A client. Its own limits do not count the messages of chains, so this limit applies if those fill the room. */
       client: 3.75,
       /** Any other message or timer, and the messages that arrive from another part of a split group. */
       accepted: 4,
@@ -105,18 +105,19 @@ export const VERSION_1 = {
     /** While the first message for a receiver waits, clients may queue this part of the limits after it. */
     waitingFraction: 0.1,
     /**
-     * Clients may queue this part of the limits for paused machines. These messages do not count against those
-     * for other machines until the pause ends, and even then must leave room for them.
+     * Clients may queue this fraction of the limits for paused machines. Until the pause ends, these messages
+     * do not count against the limits for other machines. It is below 1, so that those machines have room
+     * afterwards too.
      */
     pausedFraction: 0.5,
     /**
-     * Other users may have filled the room for a waiting or paused receiver. A user may still have this part of the
-     * limit `messages` pending. The ledger limits the sum over all users.
+     * A user with at most this fraction of the limit `messages` pending may still send to a waiting or paused
+     * receiver whose room other users have filled. The ledger limits the sum over all users.
      */
     modestFraction: 0.001,
   },
 
-  /** See `messages/ranges.ts`. */
+  /** A range is a `sendEach` message, which reaches its entities in steps: see `messages/ranges.ts`. */
   ranges: {
     /** The work of all ranges at one entry, counted in commands. A client's command waits for about one such round. */
     roundBudget: 32,
@@ -127,7 +128,7 @@ export const VERSION_1 = {
     rowsPerStep: 15,
     /** A step sends only one message if a batch would take its user above this part of the quota `messages`. */
     batchFraction: 1 / 4,
-    /** The same applies to larger arguments than this. */
+    /** A step also sends only one message if the arguments are larger than this. */
     maxBatchArgumentBytes: KIB,
     /** Ranges wait while this part of the limit `messages` is on its way to other parts of a split group. */
     outgoingFraction: 0.05,
@@ -145,40 +146,43 @@ export const VERSION_1 = {
   quotas: {
     findExcess,
     getCeiling,
-    /** The runs of each kind of deferred work between two turns of a user. At most 255: snapshots store a byte. */
+    /**
+     * After this many runs of one kind of deferred work (timers and messages, or `sessionEnded()`), a user
+     * waits for a `user-turns` entry. At most 255: snapshots store a byte.
+     */
     runsPerTurn: 32,
     /**
-     * The multiple of a quota that each cause may fill. Accepted work needs room to finish, and a command that
-     * cleans up must still run after that.
+     * The multiple of a quota that a command may fill, by its cause. Messages and timers are already
+     * accepted, so they need room to finish. A command that cleans up must still run after that.
      */
     stopsAt: { client: 1, message: 2, timer: 2, lightMessage: 3, cleanup: 4 },
-    /** A message is light if it is among the first of its chain, and adds at most this for each KiB that it has. */
+    /** A `lightMessage` is within `hops` of its chain's start, and adds at most these amounts per KiB of its size. */
     light: { hops: 4, bytes: 4 * KIB, messages: 4, others: 1 },
     /** See `quotas/debts.ts`. */
     debts: {
-      /** The multiple of a quota above which a user can start no more messages of each kind: see `getShortOverdraft`. */
+      /** The multiple of a quota above which a user cannot send each kind of message: see `getShortOverdraft`. */
       stopsAt: { ordinary: 1, empty: 2, harmless: 2.5 },
-      /** The same for a short message and the user's share of a room. Below the multiple at which messages wait. */
+      /** The multiple of a user's share of a common limit that stops short messages. Below `quotas.stopsAt.message`. */
       shortStopsAtShare: 1.1,
       /** The most encoded arguments of a short message, including the key of its receiver. */
       shortBytes: 256,
     },
-    /** The limit of one command and of one entity: this part of the quota `machineBytes`, or the minimum. */
+    /** The size limit of a command and of an entity: this fraction of the quota `machineBytes`, or the minimum. */
     pieces: { minBytes: 8 * MIB, quotaFraction: 1 / 16 },
-    /** The most heap that a message or timer takes for each time that it counts, even as a dead letter. */
+    /** The most heap that a message or timer takes per unit of `weighCall`, even as a dead letter. */
     callBytes: 2 * KIB,
     /**
      * A user whose data is above its quota may still have this many small messages, which may delete data. Timers
      * and messages may also take a user to this many, however low the limit `messageBytes` is.
      */
     messagesAboveQuota: 16,
-    /** The further messages of a user for the levels of a cascade, however low its quota is. */
+    /** Extra messages, however low a user's quota is, for a cascade: `sendEach` commands that call `sendEach` again. */
     cascadeReserve: 256,
   },
 
   /** See `store/entities/meter.ts`. */
   entityMeters: {
-    /** The allowance of any command. */
+    /** A command's allowance is the growth of an entity that it may be charged for. This is its fixed part. */
     commandBytes: 384,
     /** The further allowance for each byte of a command's arguments. */
     argumentFactor: 4,
@@ -195,15 +199,15 @@ export const VERSION_1 = {
   machineMeters: {
     /** The estimate for a command that is not observed, in addition to its arguments. */
     commandBytes: 128,
-    /** Each command pays for weighing this many values, so that its cost does not grow with the state. */
+    /** The state is weighed again after one command per this many values, so the cost per command stays constant. */
     valuesPerCommand: 4,
     minCommands: 64,
     /** Without enough commands, a changed machine is weighed at this pace: about a thousandth of the time. */
     valuesPerMs: 10,
     minPauseMs: 1_000,
-    /** Above this part of its limit, a user may be waiting for the room that another caller has freed. */
+    /** A user above this fraction of its quota may be waiting for freed room to show, so weighing becomes urgent. */
     urgentFraction: 0.5,
-    /** The pace while there is such a user. */
+    /** Replaces `valuesPerMs` while weighing is urgent. */
     urgentValuesPerMs: 100,
     /** Above this multiple of a user's quota, each of its commands weighs the whole state. */
     exactOverdraft: 2.5,
@@ -214,13 +218,16 @@ export const VERSION_1 = {
     maxKept: 4,
   },
 
-  /** A command waits for at most one round. Its budget counts rows of tables, and a large row counts as several. */
+  /**
+   * A sweep migrates stored data or builds indexes, in rounds. A command waits for at most one round. The
+   * budget of a round counts rows of tables, and a large row counts as several.
+   */
   sweeps: {
     /** Visiting an entity counts as `instanceCost` rows. */
     slow: { budget: 40, instanceCost: 2, intervalMs: 100 },
-    /** For the rows of tables, for failed entities, and for the first round of a build, which ends most builds. */
+    /** For rows of tables, failed entities, and the first round of an index build, which ends most builds. */
     fast: { budget: 200, instanceCost: 2, intervalMs: 20 },
-    /** For its later rounds. Each command waits for about one of them. */
+    /** For the later rounds of an index build. Each command waits for about one round. */
     build: { budget: 200, instanceCost: 7, intervalMs: 20 },
   },
 
@@ -237,7 +244,7 @@ export const VERSION_1 = {
   pages: {
     /** A page that skips nothing reaches its `limit` or its size before this. */
     maxScanned: 2_000,
-    /** An entry counts once more for each time that it has this size. */
+    /** A large entry counts as one more entry for each multiple of this size. */
     bytesPerEntry: KIB,
     /** The cost of a nested call in a predicate. A page then stays well below `nestedCalls.maxRead`. */
     callCost: 10,
@@ -256,7 +263,7 @@ export const VERSION_1 = {
     deletedRowsPerRound: 1_000,
     /** A round ends when its rows reach this size, even if it could take more rows. */
     bytesPerRound: MIB,
-    /** Visiting a directory counts as this many rows of a round. */
+    /** Visiting a directory, which lists the tables of one instance, counts as this many rows of a round. */
     directoryCost: 4,
     roundIntervalMs: 20,
   },
@@ -289,7 +296,7 @@ export const VERSION_1 = {
     maxBytes: 128 * MIB,
     /** With less free room than this, a command also removes the keys of other principals. */
     lowBytes: 8 * MIB,
-    /** The same applies when users have filled this part of their room. */
+    /** A command also removes the keys of other principals when users have filled this fraction of their room. */
     crowdedFraction: 0.9,
     maxResultBytes: 16 * KIB,
     /** The most keys that one command removes. They free more than the largest result takes. */
@@ -297,7 +304,7 @@ export const VERSION_1 = {
   },
 
   splits: {
-    /** The keys that one step of a copy or a purge visits. */
+    /** The keys that one step visits, when it copies entities to the child group or purges them from the parent. */
     keysPerStep: 500,
     /** Higher than `keysPerStep`, so that a copy keeps up with the commands between two steps. */
     changesPerStep: 4_096,
@@ -306,7 +313,7 @@ export const VERSION_1 = {
     /** A step stops adding changed rows at this size of the queue. */
     rowChangeBytes: 4 * MIB,
     rowsPerItem: 1_000,
-    /** A step ends after this many reads that have found rows of partitions that stay. */
+    /** A step ends after this many reads that have found rows which stay in the parent, and so are not copied. */
     skippingReadsPerStep: 8,
     /** With more changes, the hand-over waits: every replica holds the queue in memory, and moved keys wait for it. */
     handOverBytes: 64 * MIB,
@@ -329,7 +336,7 @@ export const VERSION_1 = {
   erasures: {
     /** The fingerprints that a group keeps of its latest erasures. They take about 10 MB of heap. */
     maxFingerprints: 100_000,
-    /** Erasures share one sweep if they are within this part of the grace time, because it visits all sessions. */
+    /** Erasures within this fraction of the grace time share one sweep, because each sweep visits all sessions. */
     sharedSweepFraction: 0.1,
     /** The failures of `beforeErasure()` that a group keeps for repeated requests. */
     maxFailedCleanups: 1_000,

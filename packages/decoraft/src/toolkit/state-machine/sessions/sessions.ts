@@ -42,7 +42,6 @@ export class AgreedLimits {
     this.restore({ ...this.#agreed, ...limits });
   }
 
-  /** Replaces all limits. */
   restore(agreed: Partial<GroupLimits> | undefined): void {
     this.#agreed = agreed;
     this.#current = { ...DEFAULT_GROUP_LIMITS, ...agreed };
@@ -54,10 +53,7 @@ export interface LimitsSource extends SemanticsSource {
   readonly limits: AgreedLimits;
 }
 
-/**
- * The timeout that marks an ended session which still holds subscriptions or items in machines. No client can
- * request it.
- */
+/** Marks an ended session that still holds subscriptions or items in machines. No client can request this timeout. */
 const ENDED_SESSION_TIMEOUT_MS = 0;
 
 export interface Session {
@@ -78,12 +74,13 @@ export interface Session {
   replyBytes: number;
 }
 
-/** Whether `sessionEnded()` may run for a session of this principal now, or must wait for the user's turn. */
+/** Whether `sessionEnded()` may run for this principal now. If not, the user waits for a `user-turns` entry. */
 type MayRelease = (principal: LoggedPrincipal | undefined) => boolean;
 
 /**
  * The sessions of a group with their cached replies, which make retries safe (thesis §6.3). Part of the
- * replicated state: only `apply` changes it. `protocol/brief-sessions.ts` explains the two kinds.
+ * replicated state: only `apply` changes it. A *brief* session only filters retries, while a *lease* also
+ * holds locks and subscriptions: see `protocol/brief-sessions.ts`.
  */
 export class Sessions {
   readonly section: Section = createSection<readonly SessionId[]>({
@@ -92,18 +89,18 @@ export class Sessions {
     restore: (sealed) => (this.#sealed = new Set(sealed)),
   });
   readonly #core: LimitsSource;
-  /** Each kind has its own map, so that both stay sorted by ID: a part receives its leases from another log. */
+  /** Two maps, so that both stay sorted by ID: in a split group, the IDs of leases come from the root's log. */
   readonly #leases = new Map<SessionId, Session>();
   readonly #brief = new Map<SessionId, Session>();
   /** The brief sessions that run no further request. */
   #sealed = new Set<SessionId>();
   /** The sessions that have not ended, by the ID of their principal. */
   readonly #byPrincipal = new Map<string, Set<Session>>();
-  /** The number of leases among these. */
+  /** The number of leases that have not ended, by the ID of their principal. */
   readonly #leaseCounts = new Map<string, number>();
   /** Ended sessions that still hold subscriptions or items in machines. */
   #ended = createIdHeap();
-  /** The ended sessions that wait for the turn of their user instead, by its ID. */
+  /** Ended sessions that are not in `#ended` because their user waits for a `user-turns` entry, by user ID. */
   readonly #held = new Map<string, SessionId[]>();
   readonly #mayRelease: MayRelease;
 
@@ -170,7 +167,6 @@ export class Sessions {
     return [...(this.#byPrincipal.get(id) ?? [])];
   }
 
-  /** The IDs of the principals that have sessions. */
   principals(): Iterable<string> {
     return this.#byPrincipal.keys();
   }
@@ -213,7 +209,6 @@ export class Sessions {
     return session !== undefined && session.principal?.id !== principal.id;
   }
 
-  /** All sessions that have not ended. */
   *alive(): Iterable<Session> {
     for (const session of this.all()) if (!hasEnded(session)) yield session;
   }
@@ -229,7 +224,6 @@ export class Sessions {
     return this.#leases.values();
   }
 
-  /** Replaces all sessions. */
   restore(sessions: readonly Session[]): void {
     this.#leases.clear();
     this.#brief.clear();
@@ -266,13 +260,13 @@ export class Sessions {
     return undefined;
   }
 
-  /** Must be called when a user may run again. */
+  /** Requeues the ended sessions of a user. Must be called when a `user-turns` entry lets the user's work run again. */
   resume(user: string): void {
     for (const id of this.#held.get(user) ?? []) this.#ended.push(id);
     this.#held.delete(user);
   }
 
-  /** Returns the number of ended sessions that wait for the turn of a user. */
+  /** Returns the number of a user's ended sessions that wait for {@link resume}. */
   countHeld(user: string): number {
     return this.#held.get(user)?.length ?? 0;
   }
@@ -297,7 +291,7 @@ export class Sessions {
     return admitted.reply ?? this.keepReply(admitted.session, origin.sequence, execute());
   }
 
-  /** The first half of {@link once}, which throws like that. Returns no reply if the request must run now. */
+  /** Checks a request and throws like {@link once}. Returns the cached reply, or none if the request must run now. */
   admit(origin: RequestId): { readonly session: Session; readonly reply: Reply | undefined } {
     const session = this.get(origin.session);
     if (!session) {
@@ -320,9 +314,9 @@ export class Sessions {
     return { session, reply: undefined };
   }
 
-  /** The second half of {@link once}. */
+  /** Caches the reply of a request that {@link admit} has let run, unless the client must repeat the request. */
   keepReply(session: Session, sequence: number, reply: Reply): Reply {
-    // The table changed after the leader's check. The client repeats the request with the new contract.
+    // Do not cache this: the contract changed after the leader's check, and the client retries with the new one.
     if (reply.outcome.kind === 'error' && reply.outcome.code === 'SchemaMismatch') return reply;
     if (needsLease(reply.outcome, session.id)) {
       this.seal(session.id);
@@ -363,7 +357,6 @@ const createIdHeap = (): Heap<SessionId> => new Heap((left, right) => left < rig
 
 const hasEnded = ({ timeoutMs }: Session): boolean => timeoutMs === ENDED_SESSION_TIMEOUT_MS;
 
-/** Returns the ended form of a session: without cached replies. */
 export function toEnded(session: Session): Session {
   if (hasEnded(session)) return session;
   const timeoutMs = ENDED_SESSION_TIMEOUT_MS;
@@ -377,9 +370,7 @@ export function toEnded(session: Session): Session {
   };
 }
 
-/**
- * Errors up to this size all count the same: their texts may differ between builds, and the limit must not.
- */
+/** Errors up to this size all count the same: their texts may differ between builds, and the limit must not. */
 const MIN_ERROR_BYTES = 4_096;
 
 /** The size of a reply, as counted by the limit of cached replies. */

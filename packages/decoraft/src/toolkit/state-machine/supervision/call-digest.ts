@@ -22,7 +22,7 @@ export class CallDigest {
   methods = NO_METHODS;
   /** The last entry at which this process has run a call; 0 if there is none. */
   lastCallIndex = 0;
-  /** Explains a digest that differs. */
+  /** Hashes of the values that commands have read. If digests differ, they tell damage from non-deterministic code. */
   readonly reads = new ReadTrace();
   readonly section: Section = {
     name: 'digest',
@@ -35,7 +35,7 @@ export class CallDigest {
       };
     },
   };
-  /** Takes the effects of the entry being applied. */
+  /** The digest in progress, to which the calls of the current entry add their effects. */
   readonly running = new Digest();
   #beforeCall = 0;
 

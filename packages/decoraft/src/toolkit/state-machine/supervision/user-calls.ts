@@ -1,8 +1,9 @@
 /**
  * # Calls of the user's code
  *
- * A call may run out of time, memory or stack on one replica, and not on another. So a replica does not decide by
- * itself what follows: for each call, a {@link CallSupervisor} decides whether it runs, fails, or suspends the entry.
+ * A call may run out of time, memory or stack (a *fault*) on one replica, and not on another. So for each
+ * call, a {@link CallSupervisor} decides whether it runs, fails, or suspends the entry. A *verdict* is a log
+ * entry that fails such a call on all replicas.
  *
  * An entry consists of *steps*, each with at most one call. A suspension unwinds the step with an exception, and the
  * step later starts again from its beginning. So **whatever a step does before its call must be safe to repeat**, and a
@@ -57,7 +58,7 @@ export interface Failure {
   readonly thrown: unknown;
 }
 
-/** The next step for a call. Unless a call of the log waits, its result must be the same on all replicas. */
+/** The next step for a call. For a call of the log, all replicas must reach the same result, though some may wait. */
 export type Decision =
   /** Run the call, perhaps again, and then call {@link CallSupervisor.end}. The limits are set. */
   | { readonly kind: 'run' }
@@ -65,7 +66,7 @@ export type Decision =
   | { readonly kind: 'done' }
   /** The call fails, and has changed nothing. */
   | { readonly kind: 'refused'; readonly error: DecoraftError }
-  /** The same, for a call of the log that the group has failed. */
+  /** The call fails and has changed nothing, because a verdict entry in the log says so. */
   | { readonly kind: 'verdict'; readonly verdict: VerdictProposal }
   /** The outcome of a call of the log is not decided yet. `Replica.apply` pauses before the call. */
   | { readonly kind: 'wait' };
@@ -78,12 +79,12 @@ export interface CallSupervisor {
   end(failure: Failure | undefined): Decision;
 }
 
-/** The error of a call that has failed for a fault. It has changed nothing. */
+/** The error of a call that has had a fault, such as running out of time. The call has changed nothing. */
 export class CallFailed extends DecoraftError {
   /** Whether the call may only have failed for the faults of other calls, and is safe to try again. */
   readonly mayBeInnocent: boolean;
 
-  /** @param hasRun False if the verdict on an earlier call of the same culprit includes this call. */
+  /** @param hasRun False if this call fails without a run, as a repeat of an earlier call that had the fault. */
   constructor(method: string, fault: Fault, hasRun = true) {
     const { cause, hadShortLimit = false, hasEndedProcess } = fault;
     super('ResourceExhausted', describeFault(method, fault), { data: { method, resource: cause } });
@@ -133,11 +134,12 @@ export class UserCalls {
   /** Whether the current entry has paused because a call is not decided. */
   isSuspended = false;
   /**
-   * The number of calls of the current entry that a verdict names. Each has paused the group. Background work leaves
-   * the rest to later entries when this number rises, so that the commands of clients run in between.
+   * The number of calls of the current entry that a verdict entry has failed. Each has paused the group. So
+   * when this number rises, background work leaves the rest to later entries, and the commands of clients run
+   * in between.
    */
   verdictCount = 0;
-  /** The number of commands that have run at this entry. It is here because a repeated step must not count twice. */
+  /** The number of commands that have run at this entry. Restored when a step repeats, so none counts twice. */
   commandCount = 0;
   readonly section: Section = {
     name: 'verdicts',
@@ -148,7 +150,7 @@ export class UserCalls {
     },
     convertForRestore: () => encodePositions([]),
   };
-  /** The calls that have failed, until the entries of their verdicts are applied. Replicated. */
+  /** The calls that a verdict has failed, until the verdict's own entry is applied. Replicated. */
   #failed: readonly CallPosition[] = [];
   #index = 0;
   #step = 0;
@@ -193,9 +195,9 @@ export class UserCalls {
   }
 
   /**
-   * Takes the error of a step, and throws it again unless the step must start again.
+   * Rethrows the error of a step. For `SUSPENDED`, pauses instead, and the caller then repeats the step.
    *
-   * @param commandCount Its value at the start of the step.
+   * @param commandCount The value of {@link commandCount} at the start of the step.
    */
   *pauseIfSuspended(thrown: unknown, commandCount: number): PausableWork {
     if (thrown !== SUSPENDED) {
@@ -208,7 +210,7 @@ export class UserCalls {
     this.isSuspended = false;
   }
 
-  /** Adds a step after the current one and its earlier additions: for a further call, after one that has succeeded. */
+  /** Queues a step after the current step and any already queued, for a call that follows a successful call. */
   addStep(work: () => void): void {
     this.#nextSteps.push(work);
   }
@@ -227,7 +229,7 @@ export class UserCalls {
   /**
    * Must follow each run of that call. An interrupted call may get another try.
    *
-   * @throws The error of a run that counts; like {@link begin}.
+   * @throws The error of the run, unless the call runs again; also the errors of {@link begin}.
    */
   end(call: UserCall, failure: Failure | undefined): 'again' | 'done' {
     this.#isInCall = false;
@@ -265,7 +267,7 @@ export class UserCalls {
     throw thrown;
   }
 
-  /** Runs `body` as the call of the current step, and throws like {@link end}. Within another call, it only runs `body`. */
+  /** Runs `body` as the current step's call, and throws like {@link end}. Within another call, only runs `body`. */
   runLogged<Value>(call: UserCall, body: () => Value): Value {
     if (this.#isInCall) return body();
     let ending: Ending<Value>;
@@ -291,10 +293,10 @@ export class UserCalls {
   }
 
   /**
-   * Applies the entry of a verdict. Its call has failed earlier, because supervisors read verdicts ahead.
+   * Applies a verdict entry. The call that it names has already failed, because supervisors read ahead in the log.
    *
-   * After `decoraft group skip`, this state may include the call. The digests then differ, and the node copies the state
-   * of another member.
+   * After `decoraft group skip`, this replica may have run that call instead. The digests then differ, and
+   * the node copies the state of another member.
    */
   applyVerdict({ position }: VerdictProposal): void {
     this.#failed = this.#failed.filter((each) => compareCallPositions(each, position) !== 0);
@@ -314,7 +316,7 @@ function tryRun<Value>(body: () => Value): Ending<Value> {
   }
 }
 
-/** The machines of Decoraft have no limits. Machines without rollback could not even be stopped. */
+/** Decoraft's own machines run without limits. A machine without rollback could not even be stopped. */
 export function isOwnMachine({ machine }: Pick<UserCall, 'machine'>): boolean {
   return !machine.isTransactional || machine.name.startsWith('decoraft.');
 }

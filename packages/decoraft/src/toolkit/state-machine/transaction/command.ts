@@ -1,4 +1,4 @@
-/** The one object of a command, and its part for each instance. `pipeline.ts` has the overview. */
+/** The state of a running command, and its changes to each instance. `pipeline.ts` has the overview. */
 import { ANONYMOUS, copyPrincipal, DecoraftError, type LoggedPrincipal, NO_BYTES } from '../../base/index.js';
 import { isBriefSession, type Operation, type OperationId, type SessionId } from '../../protocol/index.js';
 import type { CommandContext, Running } from '../api/machine.js';
@@ -42,8 +42,8 @@ class Totals {
 }
 
 /**
- * One command, from its admission to its reply. Its interfaces document the members that other parts of the replica use.
- * Only the fields of its instances are in place before the commit.
+ * One command, from its admission to its reply. The interfaces that it implements document most members.
+ * Before the commit, only the fields of its instances have changed: all other changes are collected here.
  */
 export class Command implements ObstructedCommand, InstanceCall, UserCall {
   readonly group: CommandGroup;
@@ -66,13 +66,13 @@ export class Command implements ObstructedCommand, InstanceCall, UserCall {
   // Its call, from the admission on.
   operation!: CommandMethod;
   method = '';
-  /** The class of the command. Once that is awake, the single machine or the entity. */
+  /** At first the machine that has the method. Once the instance is ready to run, the single machine or the entity. */
   machine!: RegisteredMachine;
   key: string | undefined;
   args: Uint8Array = NO_BYTES;
   #decodedArguments: readonly unknown[] | undefined;
 
-  // Its obstacles, which outlast a rollback.
+  // The errors and limits that it has hit. These outlast a rollback.
   transientError: DecoraftError | undefined;
   shortage: Shortage | undefined;
   debt: Shortage | undefined;
@@ -80,13 +80,13 @@ export class Command implements ObstructedCommand, InstanceCall, UserCall {
   nextPayer: string | undefined;
   needsLease = false;
   canRollBack = true;
-  /** False if the command has failed before its instance was awake. */
+  /** False if the command has failed before its instance was ready to run. */
   hasBegun = false;
 
   // The changes of its latest run.
-  /** Whether instances get undo logs, instead of checkpoints. */
+  /** Whether instances roll back with undo logs, instead of checkpoints (copies of their state). */
   hasLogs = false;
-  /** Called before another entity gets its first command. */
+  /** Called before the first nested command on each other entity. */
   onJoined: ((entity: RegisteredMachine) => void) | undefined;
   /** The instance of the command, and then the entities whose commands it has called. */
   instances: InstanceChange[] = [];
@@ -119,7 +119,6 @@ export class Command implements ObstructedCommand, InstanceCall, UserCall {
     this.onJoined = group.options.beforeNestedChange;
   }
 
-  /** Sets the call. */
   admit(operation: CommandMethod, key: string | undefined, args: Uint8Array): this {
     this.operation = operation;
     this.method = operation.where;
@@ -135,7 +134,7 @@ export class Command implements ObstructedCommand, InstanceCall, UserCall {
     return this.admit(operation, this.#decodedArguments?.[0] as string | undefined, args);
   }
 
-  /** Returns the arguments that the admission has decoded, once: a method may keep or change them. */
+  /** Returns the arguments that {@link admitBound} has decoded, but only once: a method may keep or change them. */
   takeDecodedArguments(): readonly unknown[] | undefined {
     const decoded = this.#decodedArguments;
     this.#decodedArguments = undefined;
@@ -156,7 +155,7 @@ export class Command implements ObstructedCommand, InstanceCall, UserCall {
     return (this.#context ??= createContext(this));
   }
 
-  /** False for a command that cannot roll back, which the leader has checked: see `lease-checks.ts`. */
+  /** False for a command without rollback: the leader has checked whether that needs a lease (`lease-checks.ts`). */
   get isInBriefSession(): boolean {
     return this.session !== undefined && isBriefSession(this.session) && this.canRollBack;
   }
@@ -168,7 +167,7 @@ export class Command implements ObstructedCommand, InstanceCall, UserCall {
     return change;
   }
 
-  /** Must precede each run. The fields of an earlier one must have been rolled back. */
+  /** Must precede each run. The fields that an earlier run has changed must have been rolled back. */
   discardChanges(): void {
     if (this.instances.length === 0) return;
     this.instances = [];
@@ -182,8 +181,8 @@ export class Command implements ObstructedCommand, InstanceCall, UserCall {
   }
 
   /**
-   * Returns a digest of all that a commit would store or publish. Must follow `prepare`, and precede the commit.
-   * Unlike the digest of calls, this one is not a format.
+   * Returns a digest of all that a commit would store or publish. Must follow `prepare`, and precede the
+   * commit. Unlike `CallDigest`, this digest is never stored, so its computation may change.
    */
   digestChanges(): number {
     const digest = new Digest().addBytes(this.result).addWord(this.eventDigest?.value ?? 0);
@@ -199,7 +198,7 @@ export class Command implements ObstructedCommand, InstanceCall, UserCall {
   }
 }
 
-/** The changes of one instance during one run, however many of its commands have run. Its methods serve those. */
+/** The changes of one instance during one run, by all commands called on it. Implements their `notify` and so on. */
 export class InstanceChange implements Running, NotifyingCommand {
   readonly command: Command;
   readonly group: CommandGroup;
@@ -247,11 +246,11 @@ export class InstanceChange implements Running, NotifyingCommand {
     const { command } = this;
     const { codec, machines, subscriptions } = this.group;
     const id = event.id as OperationId;
-    // Whether the command fails or runs again must not depend on who listens.
+    // Encode even without subscribers: whether the command fails or runs again must not depend on them.
     const encoded = command.canRollBack ? codec.encode(value) : undefined;
     const encodedParameters = encoded && parameters.length > 0 ? codec.encode(parameters) : NO_BYTES;
-    // Replicas without this event do not count it, so no replica may until the group has activated it.
-    // Until then it has no subscribers, but may have local observers.
+    // Count an event only once the group has activated it, because replicas whose build lacks it cannot count
+    // it. Until then it has no subscribers, but may have local observers.
     const isCounted = machines.activations.of(source.id)?.operations.has(id) !== false;
     const ordinal = command.ordinals.next + command.eventCount + (isCounted ? 0 : command.events.length);
     if (isCounted) {

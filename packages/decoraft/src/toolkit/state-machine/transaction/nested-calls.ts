@@ -5,9 +5,10 @@
  * nested call is a plain call of a method. This file adds copies, access checks and limits. A command that is called
  * here joins the running command, and commits with it.
  *
- * A time limit may end the user's code at any statement, also within this file, and then skips `finally` blocks. So a
- * nested call only does what its caller can undo from outside. It writes no row, evicts nothing from the cache, and
- * does not roll back. For the last reason, a failed call dooms the whole command.
+ * A time limit may end the user's code at any statement, also within this file, and then skips `finally`
+ * blocks. So a nested call only does what its caller can undo from outside. It writes no row, evicts nothing
+ * from the cache, and does not roll back. Without that rollback, a failed call *dooms* the whole command: it
+ * fails even if it catches the error.
  *
  * Within a live query, each call and each check of access is a part that may be remembered: see `live/`.
  */
@@ -74,7 +75,7 @@ export interface Root extends CallSite {
 /** The method or rule that is running. */
 interface Frame extends CallSite, PartitionedCaller {
   readonly kind: 'command' | 'query' | 'access rule';
-  /** The frames of commands around this one count too: their entities take no further command. */
+  /** The calling frame. An entity whose command runs in this or an outer frame accepts no further command. */
   readonly outer: Frame | undefined;
   readonly depth: number;
   /** Whether an access rule is running, in this frame or around it. */
@@ -98,9 +99,9 @@ export class NestedCalls implements EntityCaller, PartRunner, RuleRunner {
   #timeMs: number | undefined;
   /** By machine and key. Created on first use. Outlasts the runs of a method, so that each entity has one object. */
   #visits: PairMap<MachineId, string, EntityVisit> | undefined;
-  /** The command of the root, from the first run of its method on. Its access rule precedes that. */
+  /** The outermost command, once its method runs. Still `undefined` while its access rule runs. */
   #command: Command | undefined;
-  /** The error that has doomed the call, or else the latest one of a nested call. */
+  /** The error that makes the outermost call fail (see `#isDoomed`), or else the latest error of a nested call. */
   #failure: DecoraftError | undefined;
 
   constructor(group: CommandGroup, root: Root) {
@@ -127,19 +128,19 @@ export class NestedCalls implements EntityCaller, PartRunner, RuleRunner {
     return isNotReady(this.#failure) || (this.#command !== undefined && !this.#frame.isInRule);
   }
 
-  /** Lets the commands that are called from now on join that of the root. Must precede each run of its method. */
+  /** Makes nested commands join the outermost command from now on. Must precede each run of that command's method. */
   beginRun(): void {
     this.#command = this.#root.command;
     this.#failure = undefined;
     this.#frame = createRootFrame(this.#root);
   }
 
-  /** Must follow a method that may have made nested calls, and caught their errors. */
+  /** Throws the error of a nested call that the method has caught, if it is fatal. Must follow each method. */
   assertNotDoomed(): void {
     if (this.#isDoomed) throw this.#failure;
   }
 
-  /** If a method has only passed on the error of a nested call, returns that error itself, so that a client sees its code. */
+  /** Unwraps the error of a nested call that a method has only passed on, so that the client sees its code. */
   findReason(thrown: unknown): unknown {
     const failure = this.#failure;
     return failure && (thrown as Partial<Error>).cause === failure ? failure : thrown;
@@ -190,14 +191,14 @@ export class NestedCalls implements EntityCaller, PartRunner, RuleRunner {
     const getVerdict = memoizeOutcome(() =>
       this.#enter({ kind: 'access rule', machine, partition }, context, read),
     );
-    // The rule cannot decide yet, even if it has caught this error.
+    // A machine that the rule has called is not ready. So the rule cannot decide yet, even if it caught the error.
     if (isNotReady(this.#failure)) throw this.#failure;
-    // Any other error of the rule's own calls has become a part of its verdict.
+    // Any other error of the rule's nested calls only affects the rule's decision, not the call that it checks.
     this.#failure = earlierFailure;
     return getVerdict();
   }
 
-  /** Must follow the outermost call, and its commit or rollback. Keeps the visited entities and their proxies in the cache. */
+  /** Must follow the outermost call and its commit or rollback. Caches the visited entities and their proxies. */
   close(): void {
     if (this.#visits) for (const visit of this.#visits.values()) visit.leave();
     this.#visits = undefined;
@@ -217,7 +218,7 @@ export class NestedCalls implements EntityCaller, PartRunner, RuleRunner {
       const { codec } = this.#group;
       const copyArguments = (): readonly unknown[] =>
         checkArguments(operation, bound.types, [key, ...args.map((arg) => copyValue(codec, arg))], where);
-      // A query may change its arguments, and then run again.
+      // Each run gets its own copy, because a query may change its arguments and then run again.
       const unused = [copyArguments()];
       const readArguments = (): readonly unknown[] => unused.pop() ?? copyArguments();
       return this.#request({ action: 'call', bound, key, readArguments }, target);
@@ -246,7 +247,7 @@ export class NestedCalls implements EntityCaller, PartRunner, RuleRunner {
       const page = this.#request(request, target);
       return () => page;
     });
-    // A predicate is the caller's own code, so it runs outside of the guard: its errors must not doom a command.
+    // A predicate is the caller's own code, so it runs outside of `#guard`: a command may catch its errors.
     return getPage();
   }
 
@@ -274,7 +275,7 @@ export class NestedCalls implements EntityCaller, PartRunner, RuleRunner {
     const { isInRule, kind } = part;
     const request = toRequest(this.#group.codec, part);
     const outer = this.#frame;
-    // A part may run again without the rule that has called it.
+    // A live query may rerun this nested call alone, so restore whether an access rule had made the call.
     this.#frame = { ...outer, isInRule };
     try {
       return kind === 'check' ? this.#findRefusal(request) : this.#perform(request);
@@ -316,7 +317,7 @@ export class NestedCalls implements EntityCaller, PartRunner, RuleRunner {
     refuseCall(problem);
   }
 
-  /** Keeps the error of a nested call, as a copy that shares no object with the receiver. */
+  /** Runs a nested call within the depth limit. Keeps its error, as a copy that shares nothing with the receiver. */
   #guard<Result>(work: () => Result): Result {
     if (this.#isDoomed) throw this.#failure;
     const { command } = this.#root;
@@ -335,7 +336,7 @@ export class NestedCalls implements EntityCaller, PartRunner, RuleRunner {
       if (thrown === ABORTED) throw thrown;
       // The error of a deeper call arrives as the cause of a rejection.
       const reason = hasCode(thrown, 'CommandRejected') ? (thrown as Error).cause : thrown;
-      // A timer or message then waits instead of failing.
+      // Mark `Unavailable` as transient, so that a timer or message waits instead of failing.
       if (command && hasCode(reason, 'Unavailable')) command.transientError ??= DecoraftError.from(reason);
       const isKnown = thrown === this.#failure;
       const error = isKnown ? this.#failure! : detachError(this.#group.codec, thrown);
@@ -349,7 +350,7 @@ export class NestedCalls implements EntityCaller, PartRunner, RuleRunner {
     return { action, bound, key: undefined, readArguments: () => [range] };
   }
 
-  /** The running live query, if it remembers its parts. */
+  /** The running live query, if it remembers the results of its nested calls. */
   get #sharingRun(): LiveRun | undefined {
     const { run } = this.#group.live;
     return run?.sharesParts && !run.hasReachedLimit ? run : undefined;
@@ -383,7 +384,7 @@ export class NestedCalls implements EntityCaller, PartRunner, RuleRunner {
     if (!needsCheck) return;
     const run = this.#sharingRun;
     if (!run) return this.#checkAccess(request);
-    // The rule of an entity does not see the arguments.
+    // The rule of an entity does not see the arguments, so one remembered check serves all arguments.
     const args = request.key === undefined ? encodeArguments(codec, request) : '';
     const check = toPart('check', request, args, isInRule, this.principal);
     const refusal = copyAgain(codec, run.use(check, this)) as Refusal | undefined;
@@ -444,7 +445,7 @@ export class NestedCalls implements EntityCaller, PartRunner, RuleRunner {
     const { codec, semantics } = this.#group;
     const command = this.#command!;
     const describe = (): string => `${bound.machine.name}[${JSON.stringify(key)}]`;
-    // Its method may hold a value that it has read, and would then overwrite the change.
+    // Refuse reentry: the running method may hold a value that it has read, and would overwrite the change.
     if (known && this.#isRunning(known))
       refuseCall(
         `${describe()} is still running a command, and takes no second one; call its method on this`,
@@ -502,7 +503,6 @@ export class NestedCalls implements EntityCaller, PartRunner, RuleRunner {
     return readInstance(machine, where, live.observe(machine), read, options);
   }
 
-  /** Runs code of an instance in a new frame. */
   #enter<Result>({ kind, machine, partition }: Callee, context: CallContext, work: () => Result): Result {
     const outer = this.#frame;
     const depth = outer.depth + (kind === 'access rule' ? 0 : 1);
@@ -535,7 +535,7 @@ export class NestedCalls implements EntityCaller, PartRunner, RuleRunner {
     // A nested command may have created or destroyed the entity. The store only shows that after the commit.
     if (change && change !== change.command.first) return !change.isDestroyed;
     if (!isSameInstance(this.#root.machine, receiver, key)) return this.#visit(receiver, key).exists;
-    // The visit of the root is not kept, because the root has its own place in the cache.
+    // Do not add the outermost call's entity to `#visits`: it has its own place in the cache.
     return machines.getInstances(receiver.id).keys!.visit(key).exists;
   }
 
@@ -548,7 +548,8 @@ export class NestedCalls implements EntityCaller, PartRunner, RuleRunner {
     this.#group.live.dependOnEntity(bound.machine.id, key);
     if (isSameInstance(root, bound.machine, key)) return root;
     const visit = this.#visit(bound.machine, key);
-    // The next release may be able to wake it, so a timer or message waits.
+    // A failure to instantiate the entity is transient, as the next release may fix it. So a timer or message
+    // waits.
     const machine = command ? demand(command, () => visit.wake()) : visit.wake();
     if (isLogged) machine.pending.reset(machine.instance);
     return machine;
@@ -572,7 +573,7 @@ export class NestedCalls implements EntityCaller, PartRunner, RuleRunner {
     return bound;
   }
 
-  /** The index shows the commands that have returned within this run. Running ones still have their old entries. */
+  /** The index includes the changes of nested commands that have returned, but not of commands that still run. */
   #openIndex({ machine, name, where }: BoundOperation) {
     return this.#group.indexes.machines.get(machine.id)!.open(name, where, this.#command?.rows);
   }

@@ -34,16 +34,19 @@
  * 5. **Check:** the output, the indexes, the stored values, the quotas and the unique keys. See `commit.ts`.
  * 6. **End:** the command leaves the realm. If a stage has thrown, the fields roll back.
  * 7. **Commit:** the cached objects change in place, and become dirty.
- * 8. **Reply:** the supervisor confirms the outcome, `CommandRunner` publishes the events, and `Sessions` keeps the reply.
+ * 8. **Reply:** the supervisor confirms the outcome, `CommandRunner` publishes events, and `Sessions` keeps
+ * the reply.
  *
  * A group runs one call at a time, so no other call sees the pending field, and there are no locks. `pay('bob', 130)`
  * throws in its last line. Only the field needs work then, because the user's code assigns it directly.
  *
- * Suppose that `pay` calls `ref(Account, 'accounts', to).deposit(cents)` instead of sending a message. Bob's entity then
- * *joins* the same command. No entity commits before all have passed their checks. `nested-calls.ts` makes the call.
+ * Suppose that `pay` calls `ref(Account, 'accounts', to).deposit(cents)` instead of sending a message. Bob's
+ * entity then *joins* the same command. No entity commits before all have passed their checks.
+ * `nested-calls.ts` makes the call.
  *
- * Stages 3 to 6 may repeat: after an interruption on a busy node, without an undo log if that cannot record the method,
- * and to see whether a package counts. They also serve a full node, which rehearses a command to see whether it adds data.
+ * Stages 3 to 6 may repeat: after an interruption on a busy node, without an undo log if that cannot record
+ * the method, and to detect a counter in an imported package (see `realm/second-run.ts`). A full node also
+ * uses these stages to rehearse a command, to see whether it adds data.
  */
 import { rethrowFault } from '../../base/index.js';
 import { EntityMissing } from '../../protocol/index.js';
@@ -71,7 +74,7 @@ import { NestedCalls } from './nested-calls.js';
 import { type ChangeObservers, LoggedFields } from './protect-fields.js';
 import { addInstance, openFields, type StoredEntity, updateEntries } from './records.js';
 
-/** One try of a command, from the waking of its instance to its commit. */
+/** One try of a command, from instantiating its entity or machine to its commit. */
 interface Try extends ChangeObservers {
   /** `undefined` for a single machine. */
   readonly stored: StoredEntity | undefined;
@@ -109,7 +112,8 @@ export function runCommand(command: Command): void {
     }
     closeTry(command, current, failure);
     if (calls.end(command, failure) === 'done') return;
-    // The entities of the nested calls may have evicted this one, and a commit outside of the cache would be lost.
+    // Put the entity back into the cache before the retry. The entities of nested calls may have evicted it,
+    // and a commit outside of the cache would be lost.
     stored?.store.adopt(stored.entity);
   }
 }
@@ -120,7 +124,7 @@ function load({ group, key, machine }: Command): StoredEntity | undefined {
   const store = group.entities.stores.get(machine.id);
   if (!store) return undefined;
   const entity = store.load(key);
-  // Before the call, because a split must note the key also on the replicas that skip the call.
+  // Do this before `calls.begin`: a split must note the changed key even on replicas that skip a failed call.
   store.prepareChange(entity);
   return { store, entity };
 }
@@ -136,7 +140,7 @@ function createTry(stored: StoredEntity | undefined): Try {
   };
 }
 
-/** Returns the first run. Returns `undefined` for a command that needs no rollback, which has already run then. */
+/** Prepares the method's first run. Returns `undefined` if the command needs no rollback: it has then already run. */
 function begin(command: Command, current: Try): Run | undefined {
   const { group, operation } = command;
   const { stored } = current;
@@ -147,7 +151,7 @@ function begin(command: Command, current: Try): Run | undefined {
   const machine = stored ? stored.store.wake(stored.entity) : group.machines.find(command.machine.id)!.active;
   command.machine = machine;
   command.hasBegun = true;
-  // An entity reports its own changes, by the names of its fields.
+  // Only single machines need a write set for live queries. An entity reports its changed fields itself.
   current.writes = stored ? undefined : group.live.find(machine.id)?.beginCommand(machine);
   if (!machine.isTransactional) {
     observeKeys(current.writes, () => runBuiltin(command, current));
@@ -185,7 +189,7 @@ function beginObservation({ operation }: Command, current: Try): void {
   operation.observer?.started();
 }
 
-/** Runs the method and all checks. Then either the fields are final, or they are as before and the result is the next run. */
+/** Runs the method and all checks. Either makes the fields final, or rolls them back and returns the next run. */
 function attempt(command: Command, current: Try, run: Run): Run | undefined {
   const { calls, features } = command.group;
   const nested = current.nested!;
@@ -237,12 +241,12 @@ function runMethod(command: Command, context: CallContext): Failure | undefined 
 
 function checkResult({ message, method, result, semantics }: Command, failure: Failure | undefined): void {
   if (failure) throw failure.thrown;
-  // The result may have run code of the user, such as a getter.
+  // Encoding the result may have run the user's code, such as a getter, and hit a limit there.
   rethrowFault();
   if (message?.reply) checkReplySize(result, `the result of ${method}`, semantics);
 }
 
-/** Throws the error of the method, or one that it has caught or has not noticed. Then runs the indexes. */
+/** Throws the method's error, or one that the method has caught or not noticed. Then updates the index entries. */
 function checkMethod(command: Command, nested: NestedCalls, failure: Failure | undefined): void {
   try {
     checkResult(command, failure);
@@ -268,7 +272,7 @@ function finishRun(command: Command, run: Run): Run | undefined {
   return undefined;
 }
 
-/** Rolls back after an error, and throws. If an undo log could not record the method, returns a run without logs instead. */
+/** Rolls back and throws the error. If an undo log could not record the method, returns a run without logs instead. */
 function abandonRun(command: Command, run: Run, thrown: unknown): Run {
   command.first.fields.log?.noteError(thrown);
   rollBack(command);
@@ -278,7 +282,7 @@ function abandonRun(command: Command, run: Run, thrown: unknown): Run {
   }
   if (!command.isAborted) throw thrown;
   rethrowFault();
-  // A run without logs would only refuse such a value too.
+  // If an undo log has met a value that cannot be stored, fail now: a run without logs would refuse it too.
   for (const { fields, machine, operation } of command.instances) {
     const fault = fields.log?.fault;
     if (fault !== undefined) throw createRefusal(`${machine.name}.${operation.name}`, fault);
@@ -322,15 +326,15 @@ function runBuiltin(command: Command, current: Try): void {
   }
 }
 
-/** Looks at a run whose changes are about to be undone. */
+/** The callbacks of {@link rehearse}, a trial run whose changes are undone. */
 export interface Rehearsal<Result> {
-  /** Called before another entity gets its first command. */
+  /** Called before the first nested command on each other entity. */
   readonly onJoined: (entity: RegisteredMachine) => void;
   readonly inspect: (command: Command) => Result;
 }
 
 /**
- * Runs an admitted command on its awake `machine`, lets the rehearsal look at the changes, and undoes them.
+ * Runs an admitted command on its instantiated `machine`, lets `inspect` look at the changes, and undoes them.
  *
  * @param observer Receives the changes of the fields. Without it, the instance must be a copy.
  * @returns `undefined` if the undo log cannot record the method.

@@ -34,10 +34,7 @@ import type { LogView } from './log-view.js';
 import { encodeChange, encodedChangeBytes, RecordBuffer } from './record.js';
 import type { SegmentWriter } from './segment-writer.js';
 
-/**
- * Maximum size of a batch with several changes. A single change may be larger. Limits how much is read back
- * at once.
- */
+/** Maximum size of a batch with several changes, to limit how much is read back at once. One change may be larger. */
 const MAX_SHARED_BYTES = 1 << 20;
 
 export interface DurableLogParts {
@@ -58,11 +55,11 @@ export interface DurableLogParts {
 }
 
 /**
- * Memory for released entries. Little enough that they die in the young generation: a full cache of old
- * buffers caused a major garbage collection every 20,000 commands.
+ * Cache size for the entries that the caller has passed to `release`. Small, so that they die in V8's young
+ * generation: a full cache of old buffers causes a major garbage collection every 20,000 commands.
  */
 const RELEASED_CACHE_BYTES = 256 << 10;
-/** The part of a batch that the next record holds, after the opening of a new segment, and the rest. */
+/** The next record holds `front`, after `opening` if it begins a segment. `rest` goes into later records. */
 interface Placement {
   readonly front: CommitBatch;
   readonly opening?: LogChange | undefined;
@@ -234,7 +231,7 @@ export class DurableLog implements LogStoreWithStatistics, LogHistory {
     const rejection = this.#getRejection(view.getSnapshotProblem(metadata));
     if (rejection) throw rejection;
     const saved = this.#save(metadata, chunks, rows);
-    // Drop the results, which would keep those of all earlier calls in memory.
+    // Drop the results of `allSettled`, or the chain would keep the results of all earlier calls in memory.
     this.#saving = Promise.allSettled([this.#saving, saved]).then(() => undefined);
     return saved;
   }
@@ -297,7 +294,8 @@ export class DurableLog implements LogStoreWithStatistics, LogHistory {
 
   async beginSegment(): Promise<void> {
     await this.#queue.allDurable?.promise;
-    // On a full disk, commands would wait for the next segment although the active one has room.
+    // Switch only once the next segment exists. Otherwise, on a full disk, commands would wait for that
+    // segment although the active one has room.
     await this.#parts.segments.whenPrepared();
     this.#endsSegment = true;
     await this.append({ entries: [], hardState: this.hardState() });
@@ -309,7 +307,7 @@ export class DurableLog implements LogStoreWithStatistics, LogHistory {
 
   async finishPurge(record: PurgeRecord): Promise<void> {
     const { directory, segments, snapshots } = this.#parts;
-    // A compaction frees its segments when its record is durable.
+    // Wait for pending writes: a compaction only frees its segments when its record is durable.
     await this.#queue.allDurable?.promise;
     const rejection = this.#getRejection();
     if (rejection) throw rejection;
@@ -371,7 +369,7 @@ export class DurableLog implements LogStoreWithStatistics, LogHistory {
   }
 
   async #flush(startsNow: boolean): Promise<void> {
-    // Wait for the end of this turn, so that all its appends share one flush.
+    // Wait for a microtask, so that all appends of the current synchronous code share one flush.
     if (!startsNow) await Promise.resolve();
     try {
       for (let batch = this.#queue.begin(); batch; batch = this.#queue.begin()) {
@@ -388,10 +386,7 @@ export class DurableLog implements LogStoreWithStatistics, LogHistory {
     }
   }
 
-  /**
-   * Evicts cached entries above `maxBytes` that can be read back: they are durable and no pending change
-   * replaces them.
-   */
+  /** Evicts cached entries above `maxBytes`, but only durable ones that no pending change replaces. */
   #evict(maxBytes = this.#parts.cacheBytes, through = Infinity): void {
     const { view } = this.#parts;
     // After a failure, the queue no longer shows which entries are not on the disk.
@@ -407,7 +402,7 @@ export class DurableLog implements LogStoreWithStatistics, LogHistory {
     const { front, opening, rest }: Placement = fits ? { front: batch } : await this.#makeRoom(batch);
     this.#flushStartedMs = this.#parts.clock.monotonicMs();
     const written = segments.write(front, opening);
-    // While the disk is busy, this adds no latency.
+    // Encode the next batch and evict entries while the disk is busy, when that adds no latency.
     this.#queue.prepareNext();
     this.#evict();
     await written;
@@ -430,10 +425,7 @@ export class DurableLog implements LogStoreWithStatistics, LogHistory {
     return { front, opening, rest };
   }
 
-  /**
-   * The first change of every segment: the beginning of the log and the hard state. With these, earlier
-   * segments can be removed.
-   */
+  /** Every segment starts with the log's beginning and the hard state, so that earlier segments can be removed. */
   #opening(): LogChange {
     const hardState = this.#writtenState;
     if (this.#writtenBeginning.index === 0) return { entries: [], hardState };
@@ -521,10 +513,7 @@ export class CommitBatch {
     return first ? encodedChangeBytes(first) : 0;
   }
 
-  /**
-   * The snapshot that the first change installs. Later changes never have one, so a batch installs at most
-   * one.
-   */
+  /** The snapshot that the first change installs. Later changes never have one, so a batch installs at most one. */
   get snapshot(): SnapshotMetadata | undefined {
     return this.#snapshot;
   }
@@ -562,7 +551,6 @@ export class CommitBatch {
       : this.#changes;
   }
 
-  /** Whether the batch has room for another change. */
   hasRoomFor(bytes: number, snapshot: SnapshotMetadata | undefined): boolean {
     return this.#changes.length === 0 || (!snapshot && this.#bytes + bytes <= MAX_SHARED_BYTES);
   }
@@ -687,7 +675,6 @@ class CommitQueue {
     durable?.durable.resolve();
   }
 
-  /** Rejects all pending changes. */
   fail(failure: DecoraftError): void {
     const failed = this.#all();
     this.#flushing = undefined;
