@@ -34,8 +34,7 @@
  * 5. **Check:** the output, the indexes, the stored values, the quotas and the unique keys. See `commit.ts`.
  * 6. **End:** the command leaves the realm. If a stage has thrown, the fields roll back.
  * 7. **Commit:** the cached objects change in place, and become dirty.
- * 8. **Reply:** the supervisor confirms the outcome, `CommandRunner` publishes events, and `Sessions` keeps
- * the reply.
+ * 8. **Reply:** the supervisor confirms the outcome, `CommandRunner` publishes events, and `Sessions` keeps the reply.
  *
  * A group runs one call at a time, so no other call sees the pending field, and there are no locks. `pay('bob', 130)`
  * throws in its last line. Only the field needs work then, because the user's code assigns it directly.
