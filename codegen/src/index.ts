@@ -9,10 +9,10 @@
  *   search.
  * - `model.ts` and `type-model.ts`: plain data that `check/`, `emit/` and `lock/` work on. Compiler types
  *   stay in `read/`.
- * - `read/`: syntax tree → model. `read/types/` reads types, and `schemas.ts` makes them checks.
+ * - `read/`: syntax tree → model. `read/types/` reads types, and `schemas.ts` turns them into checks.
  *   `read/purity/` finds code that differs between replicas.
- * - `check/`: model → problems (`problem.ts`). It leaves to a node what that can check, because `decoraft release`
- *   runs those checks too. `emit/`: model → text.
+ * - `check/`: model → problems (`problem.ts`). It omits the checks that a node makes, because
+ *   `decoraft release` runs the node's checks too. `emit/`: model → text.
  * - `lock/`: `decoraft.lock.json`, and how classes changed since it was written.
  * - `read/fingerprint/` hashes the code that can affect a state, and `releases/` keeps that code, with the help of
  *   `bundler.ts`. `evolution.ts` compares the classes with the lock and the releases.

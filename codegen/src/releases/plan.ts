@@ -5,13 +5,13 @@
  * later builds can run the entries that it has accepted. The version of a class counts only its own migrations: a
  * release that changes code alone keeps it.
  *
- * - `plan.ts` places the application after its releases: its number, its rules and its ID. `migrations.ts` decides versions.
+ * - `plan.ts` decides the number, rules and ID of the current code. `migrations.ts` decides class versions.
  * - `losses.ts` and `enums.ts` find data that an edit would lose, and `checks.ts` reports it.
  * - `index-parts.ts` decides which indexes a release builds.
  * - `links.ts` records the operations that a class calls with `ref`.
  * - `services.ts` records and checks the service methods that the releases of workflows call.
  * - `location.ts` finds the folder of releases, `folder.ts` reads it, and `keep.ts` writes and prunes it.
- * - `drafts.ts` keeps unreleased code. `stored-text.ts` is the format of the files of both.
+ * - `drafts.ts` keeps unreleased code. `stored-text.ts` is the file format of drafts and releases.
  * - `retired.ts` lists the releases that were deleted on purpose.
  */
 import { BUNDLE_PART, type Migration, operationText, RULES_VERSION } from 'decoraft/internal/protocol';
@@ -92,7 +92,7 @@ interface EarlierCode extends Pick<Lock, 'rules'> {
   readonly id: string;
 }
 
-/** Also returns the files of a draft that has become a release. */
+/** Describes the current code. If a draft (unreleased code) must become a release, also returns its files. */
 export function planApplication(
   machines: readonly CurrentMachine[],
   { folder, path }: Pick<Application, 'folder' | 'path'>,
@@ -108,7 +108,7 @@ export function planApplication(
       return planBuild(now, { draftId, key, releases: folder.listHistory(key) }, { ...options, resetsLock });
     });
   const first = planBuilds();
-  // A migration starts at a release, so in development the draft becomes one.
+  // A migration must start from a release. So if a class migrates the draft's state, release the draft.
   const draft = first.some(({ lacksDraft }) => lacksDraft) ? readDraft(root, draftId) : undefined;
   const files = draft
     ? folder.add({ ...draft, manifest: { ...draft.manifest, number: folder.nextNumber } })
@@ -125,7 +125,10 @@ export function planApplication(
   return { application: { name, id, number, rules, isReleased, root, path, folder, builds }, files };
 }
 
-/** Unchanged code keeps its rules, so that a build with a newer Decoraft still is the release that was deployed. */
+/**
+ * Returns the `RULES_VERSION` for the code. Unchanged code keeps its earlier rules, so that it still matches
+ * the deployed release when a newer Decoraft builds it.
+ */
 function chooseRules(classes: readonly Build[], earlier: readonly (EarlierCode | undefined)[]): number {
   // Decoraft's own machines run from their package, with the first rules. Their releases must do the same.
   if (isBuiltIn(classes[0]!.model)) return 1;
@@ -133,7 +136,10 @@ function chooseRules(classes: readonly Build[], earlier: readonly (EarlierCode |
   return same ? (same.rules ?? 1) : RULES_VERSION;
 }
 
-/** A class that the lock lacks continues a released one that it matches, because a group may still have its data. */
+/**
+ * Returns the key under which releases store each class. A class that is missing from the lock takes the key
+ * of a matching released class, because a group may still have the data of that class.
+ */
 function assignKeys(machines: readonly CurrentMachine[], folder: ReleaseFolder): ReadonlyMap<object, string> {
   const keys = new Map<object, string>();
   const taken = new Set<string>();

@@ -19,8 +19,9 @@ export type { WebServerOptions } from './express-options.js';
 const VISITOR_ROUTES = ['sign-up/email', 'sign-in/email', 'request-password-reset', 'reset-password'];
 
 /**
- * Unless addresses are verified, a user can sign up with that of another person. Only the random ID of an invitation
- * then proves that she was invited. So no route that shows such an ID, such as `list-user-invitations`, may be here.
+ * The routes for users with a login. Never add a route that shows the ID of an invitation, such as
+ * `list-user-invitations`. Unless email addresses are verified, a user can sign up with another person's
+ * address, and then only that random ID proves that she was invited.
  */
 const USER_ROUTES = [
   'get-session',
@@ -49,7 +50,7 @@ export async function startWebServer<Found extends Login>(options: WebServerOpti
   const app = express();
   app.set('trust proxy', trustedProxies);
   app.use('/api', createLoginApi(options), handleOutage);
-  // A proxy then avoids a node that is cut off from the others.
+  // Lets a proxy avoid a node that is cut off from the others.
   app.get('/readyz', async (_request, response) => {
     const problems = await node.monitor.checkReadiness();
     response.sendStatus(problems.length === 0 ? 200 : 503);
@@ -57,12 +58,12 @@ export async function startWebServer<Found extends Login>(options: WebServerOpti
   app.use(routes);
   app.use(handleError);
 
-  // A proxy reuses an idle connection for up to ten minutes, and its request would fail if that closed earlier.
+  // A proxy reuses an idle connection for up to ten minutes. Keep it open longer, or such a request may fail.
   const server = createServer(
     { keepAliveTimeout: 620_000, maxHeaderSize: 8_192, shouldUpgradeCallback },
     app,
   );
-  // The node needs file descriptors too.
+  // Leave file descriptors for the node, which runs in the same process.
   server.maxConnections = 20_000;
   server.on('upgrade', (request, socket, head) => node.server.upgrade(request, socket, head));
   server.listen(port, process.env['NODE_ENV'] === 'production' ? undefined : '127.0.0.1');
@@ -91,7 +92,7 @@ function createLoginApi<Found extends Login>(options: WebServerOptions<Found>): 
     api.get(paths, handle).post(paths, readBody, handle);
   };
   const handleAuth = toNodeHandler(auth);
-  // Each of these has a queue of its own, so a flood of sign-ups does not delay the logins.
+  // Each visitor route has its own queue, so a flood of sign-ups does not delay the logins.
   for (const path of toPaths([...VISITOR_ROUTES, ...visitorRoutes]))
     open([path], queueByAddress(auth, handleAuth));
   open(toPaths([...USER_ROUTES, ...userRoutes]), queueByUser(auth, handleAuth));
@@ -115,14 +116,14 @@ function createLoginApi<Found extends Login>(options: WebServerOptions<Found>): 
 
 const toPaths = (routes: readonly string[]): string[] => routes.map((route) => `/auth/${route}`);
 
-/** Some clients offer HTTP/2 as an upgrade with each ordinary request. */
+/** Upgrades only to WebSockets: some clients offer an upgrade to HTTP/2 with each ordinary request. */
 function shouldUpgradeCallback({ headers }: IncomingMessage): boolean {
   return headers.upgrade?.toLowerCase() === 'websocket';
 }
 
-/** The node logs an outage by itself, whereas Express would log a stack trace for each request. */
+/** Responds to an outage with 503. The node logs it already; Express would log a stack trace per request. */
 function handleOutage(error: unknown, _request: Request, response: Response, next: NextFunction): void {
-  // Better Auth has passed the cause of its own error to its logger.
+  // A 5xx error of Better Auth needs no log here: Better Auth has passed the cause to its own logger.
   const isOutage =
     error instanceof DecoraftError
       ? error.nextStep === 'try later'
@@ -131,7 +132,7 @@ function handleOutage(error: unknown, _request: Request, response: Response, nex
   else next(error);
 }
 
-/** Express would also log each malformed request, with which any visitor could fill the disk. */
+/** Responds to a malformed request without the log line of Express, so that no visitor can fill the disk. */
 function handleError(
   error: { readonly statusCode?: number },
   _request: Request,

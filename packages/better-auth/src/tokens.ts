@@ -54,7 +54,7 @@ export async function createLoginToken<Found extends Login>(
   auth: Auth<Found>,
   options: LoginTokenOptions<Found>,
 ): Promise<string | undefined> {
-  // A refresh would extend the session, but not the browser's cookie.
+  // Do not extend the session: this function returns no cookie, so the browser's would not be extended.
   return (await checkCookie(auth, options, { disableRefresh: true })).login?.token;
 }
 
@@ -77,7 +77,7 @@ async function checkCookie<Found extends Login>(
       'Better Auth keeps its sessions in `secondaryStorage`, where the nodes cannot see a logout; remove that option',
     );
   return withOneRound(async () => {
-    // A cached cookie outlives its session.
+    // Bypass the cookie cache, which still reports a session after its deletion.
     const query = { disableCookieCache: true, disableRefresh } as const;
     const { headers, response: found } = await auth.api.getSession({
       headers: options.headers,
@@ -95,7 +95,7 @@ async function signToken<Found extends Login>(
   { getRoles, secret }: LoginTokenOptions<Found>,
 ): Promise<string | undefined> {
   const { session, user } = login;
-  // The nodes only learn of the end of a session that is stored.
+  // Sign only for a stored session: the nodes cannot see the end of one that a plug-in has made up.
   if ((await findSessionUser(auth, 'id', session.id)) !== user.id) return undefined;
   const ttlMs = Math.min(TOKEN_TTL_MS, session.expiresAt.getTime() - Date.now());
   if (ttlMs <= 0) return undefined;

@@ -16,10 +16,10 @@ export function listFeatures(backupOptions?: BackupOptions): readonly Feature[] 
   return [backup(backupOptions), commandHistory, erasure, eventExport, pauses, repair, split, workflows];
 }
 
-/** Their replicated parts, for a replica outside of a node. */
+/** The replicated state of all features, for a replica outside of a node. */
 export const FEATURE_STATES: readonly FeatureClass[] = listFeatures().flatMap(({ state }) => state ?? []);
 
-/** Their work in a `testMachine`. */
+/** The classes that do the features' leader work in a `testMachine`. */
 export const LEADER_WORK = listFeatures().flatMap(({ inTests }) => inTests ?? []);
 
 export const TOOL_PARTS: ToolParts = {

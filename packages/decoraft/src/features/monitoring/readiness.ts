@@ -4,7 +4,7 @@ import { isUnready, mergeProblems, type Problem, toProblem } from '../../toolkit
 import type { ClusterHealth, GroupStatus, RaftService } from '../../toolkit/server/index.js';
 import { LagCheck, READY_TIMEOUT_MS } from './lag.js';
 
-/** The pauses between the checks of a node with placed groups. Together they outlast a transfer. */
+/** The pauses between the attempts of `#findProblems`. Together they outlast a transfer of leadership. */
 const PAUSES_MS = [50, 100, 200];
 /** How long a node that has just started waits for a leader. Longer than a reconnection and an election. */
 const GRACE_MS = 15_000;
@@ -46,7 +46,10 @@ export class Readiness {
     return Array.from(this.#listGroups(), ({ groupStatus }) => groupStatus);
   }
 
-  /** A group may lack a leader only because this node has restarted. The next node must not stop yet. */
+  /**
+   * While this is true, shared problems count too: a group may lack a leader only because this node has
+   * restarted, so a rolling restart must not stop the next node yet.
+   */
   #isStarting(): boolean {
     if (this.#hasBeenReady) return false;
     const groups = this.#groups;
@@ -67,9 +70,10 @@ export class Readiness {
     if (code === 'disk-stalled')
       return main.members.every(({ id }) => all.some((other) => other.code === code && other.node === id));
     const ofGroup = all.filter((other) => other.group === group);
-    // This node may be the one that is cut off.
+    // If another node seems down, the real cause may be that this node is cut off.
     const reachesAll = !all.some((other) => other.code === 'node-down');
-    // The reads of a group that is stuck fail on all nodes, although no replica lags its leader.
+    // `replica-lags` means that a read has failed here. If the cluster check finds nothing wrong with this
+    // replica, the whole group is stuck, and reads fail on all nodes.
     if (code === 'replica-lags')
       return (
         this.#hasBeenReady &&
@@ -80,7 +84,7 @@ export class Readiness {
     return hasNoLeader && (group !== main.group || (reachesAll && code !== 'replica-down'));
   }
 
-  /** Placed groups change their leaders by themselves, which must not take a node out of service. */
+  /** Retries if the node has placed groups: their routine leader transfers must not make the node unready. */
   async #findProblems(): Promise<readonly Problem[]> {
     const clock = this.#groups.find(({ isPlaced }) => isPlaced)?.ports.clock;
     if (!clock) return this.#checkOnce(READY_TIMEOUT_MS);
@@ -98,18 +102,20 @@ export class Readiness {
   async #checkOnce(timeoutMs: number): Promise<readonly Problem[]> {
     const checks = this.#groups.map(async (group) => {
       const own = group.findProblems().filter(isUnready);
-      // Without the lag, a problem of another group could hide that this one has no leader.
+      // `own` may include problems of other groups. These must not skip the lag check, which also detects
+      // that this group has no leader.
       const isSettled = own.some((problem) => (problem.group ?? group.group) === group.group);
       const lag = isSettled ? undefined : await this.#lag.findLag(group, timeoutMs);
       if (lag) return [...own, toProblem(lag, { group: group.group, node: group.nodeId })];
-      // Only now does `main` have the latest table of placed groups, which shows the missing votes.
+      // Collect the problems of `main` again: the lag check has brought its table of placed groups up to
+      // date, and that table shows where this node's vote is missing.
       return group.isPlaced ? own : group.findProblems().filter(isUnready);
     });
     return mergeProblems((await Promise.all(checks)).flat());
   }
 }
 
-/** Whether a replica starts by its own work, and not by waiting for other nodes. */
+/** Whether a replica is still starting and busy with its own work, rather than waiting for other nodes. */
 function isLoading({ phase, ports }: GroupStatus): boolean {
   return (phase === 'new' || phase === 'starting') && ports.waits.list().length === 0;
 }

@@ -5,15 +5,16 @@
  * all three parts, so it is the one to imitate: `pauses.ts` is its state, `pause.service.ts` its service for operators,
  * and `attach.ts` its work on each node.
  *
- * It only keeps the set of paused machines. The work stays where it is, and no entry visits it until the pause ends:
+ * The state is only the set of paused machines. Their pending work is kept, and skipped until the pause ends:
  *
  * - Timers stay with their owners: see `Messages.takesTimers`.
  * - Mailboxes move to a queue of their own: see `Mailboxes.paused`. That also stops the command steps of runs.
  * - Service steps stay in their index: see `features/workflows/services/service-caller.ts`.
  *
- * `held-copy.ts` keeps a restored copy from reaching the outside.
+ * `held-copy.ts` keeps a restored copy of a cluster from acting on outside systems.
  *
- * Not paused: `sessionEnded()`. Sessions end in order, so one paused machine would keep the locks of all others.
+ * Not paused: `sessionEnded()`. Sessions end in order, so pausing that hook for one machine would keep
+ * all other machines from releasing the locks of ended sessions.
  *
  * Builds on no other feature.
  */

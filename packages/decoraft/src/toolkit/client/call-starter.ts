@@ -14,7 +14,7 @@ import type { Epoch } from './epoch.js';
 import type { Fences } from './fences.js';
 import type { UserEpochs } from './user-epochs.js';
 
-/** Starts a call in the epoch to which it belongs. */
+/** Starts a call in its {@link Epoch}: the connection's state for one user and one cluster. */
 export type StartCall = (request: ClientRequest, resolvers: Resolvers, epoch: Epoch) => void;
 
 interface StarterParts {
@@ -38,13 +38,13 @@ export class CallStarter {
   /** Runs a call of the application to a machine or a service. */
   run(request: ClientRequest, start: StartCall, isService = false): Promise<unknown> {
     const { kind, method, options, target } = request;
-    // Service methods may run for any length of time: not listed in `waiting`.
+    // An empty name keeps a call out of `Cluster.waiting`: service methods may run for any length of time.
     const what = isService ? '' : `${target}.${method}`;
     const begin = (call: PendingCall): void => {
       const user = encodeUser(options);
       let send = start;
       if (user !== undefined) send = isService ? callServiceAs(user, start) : this.#startAs(user, start);
-      // A live query need not wait, because a reset starts it again.
+      // Calls wait for a running `refreshToken()`, except live queries: a change of user restarts them.
       const held = kind === 'live' ? undefined : this.#parts.login?.heldCalls;
       // A held or intercepted call may be encoded later, when the caller has changed its objects.
       const mayWait = held !== undefined || this.#parts.interceptors.length > 0;
@@ -52,17 +52,17 @@ export class CallStarter {
       if (held) this.#parts.calls.hold(call, options, held, () => this.#intercept(own, call, send));
       else this.#intercept(own, call, send);
     };
-    // The sockets and timers of the connection outlive the work that has caused them.
+    // Leave the context of any lock holder: the sockets and timers that this call creates outlive its work.
     return runOutsideHolders(() => this.#parts.calls.run(options, begin, what, kind));
   }
 
-  /** Makes `start` refuse the call of a holder that has lost its resource. */
+  /** Makes `start` throw if the caller has lost a lock or a similar resource. See `Cluster.createFence`. */
   addFences(start: StartCall): StartCall {
     const checkFences = this.#parts.fences.createCheck();
     if (!checkFences) return start;
     return (request, resolvers, epoch) => {
       checkFences(`${request.target}.${request.method}`);
-      // After a freeze, that check may have aborted the signal of a holder.
+      // If the process was frozen, `checkFences` may have just aborted the signal of a lock.
       request.options.signal?.throwIfAborted();
       start(request, resolvers, epoch);
     };
@@ -78,7 +78,7 @@ export class CallStarter {
     }) as Promise<Result>;
   }
 
-  /** Makes `start` act as a user. */
+  /** Makes `start` run in the separate epoch, and so the separate session, of the user that `actAs` names. */
   #startAs(user: string, start: StartCall): StartCall {
     return (request, resolvers) => {
       // An interceptor may have delayed the call.
@@ -112,7 +112,7 @@ export class CallStarter {
   }
 }
 
-/** Makes `start` act as a user. The call of a service has no session or batch, so it needs no epoch of its own. */
+/** Puts the `actAs` user in the metadata. A service call has no session or batch, so needs no new epoch. */
 function callServiceAs(user: string, start: StartCall): StartCall {
   return (request, resolvers, epoch) => {
     const options = { ...request.options, metadata: addUser(user, request.options.metadata)! };
@@ -120,7 +120,7 @@ function callServiceAs(user: string, start: StartCall): StartCall {
   };
 }
 
-/** The user of a call is fixed before its interceptors run, because equal live queries of one user are shared. */
+/** Forbids interceptors to change `actAs`: equal live queries are shared per user before interceptors run. */
 function checkChangedOptions(original: CallOptions, changed: CallOptions): void {
   checkCallOptions(changed);
   if (!changed.actAs || encodeUser(changed) === encodeUser(original)) return;

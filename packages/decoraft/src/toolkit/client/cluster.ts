@@ -108,10 +108,7 @@ export interface ClusterParts {
   readonly window: InFlightLimits;
   readonly readToken?: string | undefined;
   readonly interceptors: readonly Interceptor[];
-  /**
-   * Whether to stay connected to all members, so that a fail-over needs no TLS handshake and no
-   * authentication.
-   */
+  /** Whether to stay connected to all members, so a fail-over needs no TLS handshake or authentication. */
   readonly keepsStandbys: boolean;
   /** Replaces closing the pool: connections from {@link Cluster.group} share the pool of the first one. */
   readonly onClosed?: () => void;
@@ -151,7 +148,7 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
   readonly #login: Login | undefined;
   readonly #epochOptions: Omit<EpochOptions, 'seen'>;
   #epoch: Epoch;
-  /** See {@link pin}. Unlike an epoch, it outlasts a logout. */
+  /** Aborts when the user or the cluster changes, but not at a logout alone. See {@link pin}. */
   #identity = new AbortController();
   readonly #users: UserEpochs;
   readonly #memberRefresher: MemberRefresher;
@@ -246,9 +243,9 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
     this.#memberRefresher = new MemberRefresher({ clock, random, nodes: this.#nodes, refresh, hasSeenGroup });
     this.#memberRefresher.start();
     this.#nodes.onSpread = () => {
-      // The standbys are the members over which the calls of services rotate.
+      // Service calls rotate over the connected members, so connect to all members.
       this.#keepsStandbys = true;
-      // Without an address, a server that hosts no group would be queried again and again.
+      // Query one fixed address. Otherwise the call keeps retrying on a server that hosts no group.
       this.#info(this.#nodes.connectedAddresses[0], {}).catch(() => this.#memberRefresher.invalidate());
     };
     this.#followPool(pool);
@@ -335,8 +332,8 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
    * seen.
    *
    * @throws DecoraftError `InvalidArgument` for an invalid token, `ClusterMismatch` for a token from another
-   *   group or cluster. If the mismatch is detected only later, calls reject with `ClusterMismatch`; so do
-   *   they if the token refers to entries that the cluster never had or has lost in a restore.
+   *   group or cluster. If the mismatch is detected only later, calls reject with `ClusterMismatch`. They
+   *   also do if the token refers to entries that the cluster never had or has lost in a restore.
    */
   observeToken(token: string): void {
     this.#epoch.seen.observe(token);
@@ -387,15 +384,15 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
     );
   }
 
-  /** Returns the live twin of a query. Generated clients call this with types. */
+  /** Returns a query whose result stays up to date. Generated clients call this with types. */
   live(call: MachineCall, options: CallOptions = {}): LiveQuery<unknown> {
     checkCallOptions(options);
     const { seen } = this.#epoch;
-    // The query may start later, and must keep its user even if the caller reuses that object.
+    // Copy `actAs`: the query may start later, when the caller has changed that object.
     if (options.actAs) options = { ...options, actAs: JSON.parse(encodeUser(options)!) as Principal };
     const store = this.#live.get(call, options, (own, start) =>
       this.#starter.run(createRequest('live', own, options), (request, resolvers, epoch) => {
-        // A query that starts again in another cluster cannot wait for an index of the former one.
+        // Drop the read token if the query restarts in another cluster, where its log index means nothing.
         const { readToken: _readToken, ...withoutToken } = request.options;
         const given = epoch.seen === seen ? request.options : withoutToken;
         resolvers.resolve(start((sink) => this.#watch(epoch, sink, withArguments(own, request), given)));
@@ -404,10 +401,7 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
     return new LiveHandle(store);
   }
 
-  /**
-   * Subscribes to an event and returns the events as an async iterable. Generated clients call this with
-   * types.
-   */
+  /** Subscribes to an event and returns an async iterable. Generated clients call this with types. */
   subscribe(call: MachineCall, options: CallOptions = {}): Subscription<unknown> {
     return this.#subscribe(call, withStreamSignal(options));
   }
@@ -415,7 +409,7 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
   /** Subscribes to an event with a callback. Generated clients call this with types. */
   listen(call: MachineCall, options: CallOptions, listener: (value: unknown) => void): Promise<Unsubscribe> {
     const what = `${call.machine}.${call.name}`;
-    // A later session subscribes again, and the caller may have changed its objects by then.
+    // Copy the arguments: a later session subscribes again, when the caller may have changed them.
     const own = { ...call, args: copyData(call.args) };
     const subscribe = (more: CallOptions) => this.#subscribe(own, { ...options, ...more });
     return this.listenTo({ what, signal: options.signal, subscribe }, listener);
@@ -433,9 +427,9 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
 
   /**
    * Calls the `token` function of `connect` now. Call this as soon as the user has logged in or out. If the
-   * function throws or has no token, the status becomes `unauthenticated`. That and another user cause a `reset`
-   * of the connections to all groups, while a new token of the same user disturbs nothing. With `allowVisitor`, a
-   * client without a token stays connected as a visitor, which counts as another user.
+   * function throws or has no token, the status becomes `unauthenticated`. That status, or a token of
+   * another user, causes a `reset` of the connections to all groups. A new token of the same user does not.
+   * With `allowVisitor`, a client without a token stays connected as a visitor, which counts as another user.
    *
    * Calls that are made meanwhile wait, and then run as the new user. They reject with `Cancelled` if this
    * method is called again before that.
@@ -455,8 +449,9 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
   }
 
   /**
-   * Ties work of several calls to the current user and cluster; during {@link refreshToken}, to the new user. A
-   * receipt or an ID may name something else in the next cluster, and a result must not be sent as the next user.
+   * Ties a task of several calls to the current user and cluster; during {@link refreshToken}, to the new
+   * user. Use it so that a later call cannot send a result as another user, or send a receipt or an ID to
+   * another cluster, where it may name something else.
    */
   pin(): {
     /**
@@ -494,8 +489,8 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
   }
 
   /**
-   * Runs `start`, and all that it awaits or starts, as the work of no lock, permit or leadership. Use it when such work
-   * starts something that must continue after its loss, such as a shared loop.
+   * Runs `start`, and all that it awaits or starts, outside of any lock, permit or leadership that the caller
+   * holds. Use it for work that must continue after the caller has lost these, such as a shared loop.
    *
    * @param resource For libraries: only leaves the fences of this resource. Request each grant in this way, so that
    *   the work of a former holder can take the resource again.
@@ -506,7 +501,10 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
     return runAsHolders(others, start);
   }
 
-  /** For the calls of a library that keep, release or restore things. `call` must make its call before any `await`. */
+  /**
+   * For libraries: exempts a call from all fences, so that it can keep, release or restore a resource even
+   * after a loss. `call` must make its call before any `await`.
+   */
   bypassFences<Result>(call: () => Result): Result {
     return this.#fences.bypass(call);
   }
@@ -543,7 +541,7 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
   /**
    * Waits until this client's session is certainly alive; usually it is. For holders of anything that ends
    * with the session. From the first call on, a majority confirms every heartbeat of the session. A client with
-   * brief sessions first changes to a lease.
+   * brief sessions, which have no heartbeats, first changes to a lease: a session with heartbeats.
    *
    * @param options `timeoutMs` and `signal`.
    * @returns A signal that aborts before the cluster can expire the session, unless this process is paused:
@@ -558,9 +556,10 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
   }
 
   /**
-   * Closes gracefully: stops the {@link workers} and waits for their running jobs, closes its members, rejects new calls with
-   * `Cancelled`, waits until pending calls settle, acknowledges consumed events, then closes. May be called
-   * repeatedly. A job that awaits `drain` waits for itself, until the timeout.
+   * Closes gracefully: stops the {@link workers} and waits for their running jobs, closes the members that
+   * have joined through this connection, rejects new calls with `Cancelled`, waits until pending calls
+   * settle, acknowledges consumed events, then closes. May be called repeatedly. A job that awaits `drain`
+   * waits for itself, until the timeout.
    *
    * @param options `timeoutMs` limits the wait for jobs, in milliseconds; 15,000 by default. Jobs that run
    *   longer are logged, and repeated by another process. Pending calls have their own timeouts.
@@ -573,8 +572,8 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
 
   /**
    * Closes at once: rejects pending calls with `Cancelled`, although their commands may still be applied.
-   * Then closes its members, the session, which ends all subscriptions, and the sockets. May be called repeatedly, also
-   * while draining.
+   * Then closes the members that have joined through this connection, the session, which ends all
+   * subscriptions, and the sockets. May be called repeatedly, also while draining.
    */
   close(): Promise<void> {
     return (this.#closed ??= this.#close());
@@ -619,10 +618,10 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
       for (const { events } of this.root.all) events.handlePulse();
     };
     const handleChange = (lost: DecoraftError | undefined): void => {
-      // The pulse that reports a change may have been lost with the connection.
+      // Nodes report member changes in their periodic pulses, and a lost connection may have dropped one.
       if (lost) this.#memberRefresher.invalidate();
     };
-    // The pool outlives the connections to further groups.
+    // Remove the listeners at close: connections from `group()` share the pool, which outlives them.
     onAbort(this.#closing.signal, pool.onPulse(handlePulse));
     onAbort(this.#closing.signal, pool.onChange(handleChange));
   }
@@ -637,7 +636,7 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
     const replace = (reset: Reset): void => this.#replaceEpoch(reset, this.#epoch.seen);
     const announce = (reset: Reset): void => this.#announce(reset);
     login.on('resetting', replace).on('reset', announce);
-    // The login outlives the connections to further groups.
+    // Remove the listeners at close: connections from `group()` share the login, which outlives them.
     onAbort(this.#closing.signal, () => login.off('resetting', replace).off('reset', announce));
   }
 
@@ -702,8 +701,7 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
   }
 
   #subscribe(call: MachineCall, options: CallOptions): ClientSubscription {
-    // The signal must end the subscription, not only its registration: the group may already have registered
-    // it.
+    // The signal must end the whole subscription, because the group may already have registered it.
     const { signal, ...others } = options;
     const subscription = new ClientSubscription(this.root.events);
     const register = async (): Promise<unknown> => {

@@ -42,10 +42,7 @@ export interface ConnectOptions extends ClientCredentials {
   readonly allowVisitor?: boolean;
   /** How long to try to reach a first node, in milliseconds; 10,000 by default. */
   readonly connectTimeoutMs?: number;
-  /**
-   * The Raft group to connect to, if the servers host several; `main` by default. `Cluster.group` connects to
-   * others.
-   */
+  /** The Raft group, if the servers host several; `main` by default. `Cluster.group` connects to others. */
   readonly group?: string;
   /**
    * How long the cluster keeps this client's session without a heartbeat, in milliseconds: 5,000 to 86,400,000;
@@ -56,9 +53,9 @@ export interface ConnectOptions extends ClientCredentials {
    */
   readonly sessionTimeoutMs?: number;
   /**
-   * For the tools of operators: at its limit `sessions`, a group still opens 1,000 such sessions. Nodes, the
-   * console and the command line use them. Ignored for a principal without the role `decoraft:admin`. False
-   * by default.
+   * For the tools of operators: a group that has reached its limit `sessions` still opens 1,000 reserved
+   * sessions. Nodes, the console and the command line use them. Ignored for a principal without the role
+   * `decoraft:admin`. False by default.
    */
   readonly reservedSession?: boolean;
   /** Limits for the pending commands of this client. Beyond them, commands reject with `Overloaded`. */
@@ -82,7 +79,7 @@ export interface ConnectOptions extends ClientCredentials {
   /** An object with `log(level, message, fields)`. Silent by default. */
   readonly logger?: Logger;
   readonly clock?: Clock;
-  /** For tests. Two clients of one cluster must not draw the same numbers: they identify new sessions. */
+  /** For tests. Clients of one cluster must draw different numbers, because these identify new sessions. */
   readonly random?: Random;
   /** Aborts connecting: `connect` rejects with the signal's reason. Has no effect once connected. */
   readonly signal?: AbortSignal;
@@ -163,7 +160,7 @@ async function openCluster(addresses: readonly string[], options: ConnectOptions
     secret,
     opener: login,
     tls,
-    // Also applies to the addresses that the cluster reports.
+    // The first pin in any address also applies to the addresses that the cluster reports.
     pin: addresses.map((address) => /#(.*)/.exec(address)?.[1]).find((pin) => pin !== undefined),
     metadata: typeof metadata === 'function' ? () => validMetadata(metadata()) : metadata,
   });
@@ -216,7 +213,7 @@ async function reachAny(
   let lastError: unknown;
   const dial = () =>
     Promise.any(addresses.map((address) => pool.channel(address, { signal: stopTrying.signal })));
-  // The pool limits how often each address is dialled.
+  // Retry without a delay: the pool itself limits how often each address is dialled.
   const getDelayMs = (thrown: unknown): number => {
     lastError = selectError(thrown);
     if (hasCode(lastError, 'InvalidArgument', 'Unauthenticated')) throw lastError;

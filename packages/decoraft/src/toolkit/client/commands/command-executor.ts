@@ -50,15 +50,18 @@ const BRIEF_IDLE_SHARE = 1 / 3;
 export interface CommandExecutorOptions extends GroupCallContext {
   readonly sessionTimeoutMs: number;
   readonly reservedSession?: boolean;
-  /** Whether the client has brief sessions until a call needs a lease: see `protocol/brief-sessions.ts`. */
+  /**
+   * Whether the client uses brief sessions, which only filter repeated commands, until a call needs a lease:
+   * a session with heartbeats, which can hold locks and subscriptions. See `protocol/brief-sessions.ts`.
+   */
   readonly startsBrief?: boolean;
   readonly window: InFlightLimits;
   readonly router: KeyRouter<CommandExecutor>;
   /** For the child of a split group: the executor of the root, whose lease it uses. */
   readonly root: CommandExecutor | undefined;
   /**
-   * Rejects unless a node belongs to the cluster of the root. A part has a cluster ID of its own, so its first reply
-   * would not show that a restored cluster has run the commands.
+   * Rejects unless the node belongs to the root's cluster. A child calls this before its first request: it
+   * has its own cluster ID, so its first reply cannot reveal that the cluster was replaced by a restored one.
    */
   readonly confirmNode: (route: Route) => Promise<void>;
   /** See `RangeWaits.wait`. */
@@ -85,11 +88,12 @@ export class CommandExecutor {
   /** The calls of {@link holdUntil} that still wait. */
   #holdCount = 0;
   /**
-   * Shared by the executors of all parts. Once a lease is `needed`, no new command gets a brief session. Leases are
-   * `usual` from the first one on, and for a client that never has brief sessions.
+   * Whether the client uses a lease, shared by all parts of a split group. `unneeded`: brief sessions
+   * suffice. `needed`: a call needs a lease, so no new command gets a brief session. `usual`: the client has
+   * had a lease, or never uses brief sessions.
    */
   readonly #lease: { stage: 'unneeded' | 'needed' | 'usual' };
-  /** Set while the commands that were sent in a brief session delay its replacement. */
+  /** Set while `#leaveBriefSession` waits for the commands that were sent in the brief session. */
   #leaving: Promise<void> | undefined;
   /** The monotonic time of the last command in a brief session. */
   #usedMs = 0;
@@ -137,20 +141,19 @@ export class CommandExecutor {
     if (!this.#needsLease) this.#lease.stage = 'needed';
   }
 
-  /** The commands that have not settled. */
   get pending(): readonly PendingCommand[] {
     return this.#pending.toArray();
   }
 
   /**
-   * Sends no new command until these commands of other groups or sessions have settled, and then all in call order. Some
-   * of them will move here, and later commands must not overtake them.
+   * Pauses sending until the `earlier` commands, of other groups or sessions, have settled. Some of them may
+   * move to this queue, and later commands must not overtake them. Then sends the queue in call order.
    */
   holdUntil(earlier: readonly PendingCommand[]): void {
     void this.#hold(earlier);
   }
 
-  /** @param onSettled Precedes the sending. */
+  /** @param onSettled Runs once the `earlier` commands have settled, before sending resumes. */
   #hold(earlier: readonly PendingCommand[], onSettled?: () => void): Promise<void> {
     this.#holdCount += 1;
     return Promise.all(earlier.map((command) => command.whenSettled())).then(() => {
@@ -181,7 +184,7 @@ export class CommandExecutor {
     await (this.#leaving ??= this.#hold(this.#sent, () => {
       this.#leaving = undefined;
       if (this.#pipeline !== pipeline) return;
-      // The pipeline may be about to take commands from the queue.
+      // Close the pipeline, so that a flush that is already scheduled takes no more commands from the queue.
       pipeline.close();
       if (pipeline.hasAbandoned) this.#sessions.abandon();
       else this.#sessions.release();
@@ -202,7 +205,8 @@ export class CommandExecutor {
 
   /** Handles the expiry of a session, as reported by the cluster. */
   expireSession(session: SessionId, error: DecoraftError): void {
-    // The reset must come first. Otherwise it would interrupt the calls that react to the expiry.
+    // If the error names a new cluster, reset the connection first. A later reset would interrupt the calls
+    // that listeners make in response to the expiry.
     const cluster = getDetail(error, 'cluster');
     if (typeof cluster === 'number') this.#options.onNewCluster?.(cluster);
     this.#sessions.expire(session, error);
@@ -213,7 +217,7 @@ export class CommandExecutor {
     if (this.#sessions.isBrief) this.#sessions.expire(this.#sessions.session!, error);
   }
 
-  /** Queues a command for the batch of this turn. */
+  /** Queues a command. All commands of one turn of the event loop are sent as one batch. */
   command(call: MachineCall, options: CallOptions, resolvers: Resolvers): void {
     const args = createCallArguments(this.#options, call);
     this.#enqueue({ call, options, args, createProposal: undefined, resolvers });
@@ -240,7 +244,10 @@ export class CommandExecutor {
     this.#add(new PendingCommand(request, this.#options.ports.clock.monotonicMs()));
   }
 
-  /** `Moved` is the cached reply to this sequence number, so the command can only run in the other group. */
+  /**
+   * Resolves a command, or repeats it in another group or in a lease. Repeating after `Moved` is safe: this
+   * group has cached `Moved` as the reply to the sequence number, so it can never run the command.
+   */
   #handleReply(command: PendingCommand, reply: Reply): void {
     this.#settle(command);
     const moved =
@@ -252,19 +259,26 @@ export class CommandExecutor {
     }
     const rangeSlots = reply.outcome.kind === 'value' && reply.outcome.rangeSlots;
     if (!rangeSlots) return command.resolve(reply);
-    // The command has left the queues and the window, so no other command waits for it.
+    // Wait until the command's `sendEach` has reached the other parts of the split group. This delays no
+    // other command, because this one has left the queues and the window.
     this.#options.waitForRanges(command, rangeSlots).then(
       () => command.resolve(reply),
       (thrown: unknown) => command.reject(thrown),
     );
   }
 
-  /** Queues a command that has certainly not run. A part that the client has found since its call waits for it. */
+  /**
+   * Queues a command again that has certainly not run, in the group that has its key. If the client has found
+   * that group since the call, the group holds later commands back for this one: see {@link holdUntil}.
+   */
   #repeat(command: PendingCommand, call = command.call): void {
     this.#options.router.find(call).#add(command.moveTo(call));
   }
 
-  /** The application relies neither on a brief session nor on one of `actAs`, so their end must not fail a command. */
+  /**
+   * Whether a session may be replaced without failing its commands. The application does not rely on a brief
+   * session, nor on the session of an `actAs` user.
+   */
   #isReplaceable(session: SessionId): boolean {
     return isBriefSession(session) || this.#options.user !== undefined;
   }
@@ -291,7 +305,7 @@ export class CommandExecutor {
     this.#advance();
   }
 
-  /** Must precede the queueing of a command. Leaves a session that may be about to expire, or that a lease replaces. */
+  /** Call before queueing a command. Leaves the brief session if it may expire soon or a lease is needed. */
   #useBriefSession(): void {
     const { ports, sessionTimeoutMs } = this.#options;
     const nowMs = ports.clock.monotonicMs();
@@ -301,8 +315,8 @@ export class CommandExecutor {
   }
 
   /**
-   * Closes the session on the cluster if a node is connected; otherwise the session expires by its timeout. A brief
-   * session is only worth that entry if a command may still arrive in it.
+   * Closes the session on the cluster if a node is connected; otherwise the session expires by its timeout.
+   * To save a log entry, a brief session is only closed if one of its commands may still reach the group.
    */
   async closeSession(timeoutMs: number): Promise<void> {
     const mayRunCommand = this.#pipeline?.hasAbandoned === true || this.#pending.size > 0;
@@ -315,8 +329,8 @@ export class CommandExecutor {
   }
 
   /**
-   * Requests the end of the session in this turn, while the channels still belong to its user. The user's locks
-   * then need not wait for the timeout.
+   * Sends `close-session` synchronously, while the connections are still authenticated as the session's user.
+   * That releases the user's locks without waiting for the session's timeout.
    */
   sendCloseSession(): void {
     const { nodes, seen } = this.#options;
@@ -336,7 +350,8 @@ export class CommandExecutor {
   /** Rejects the pending commands. The session must end in the same turn. */
   interrupt({ error, reason }: Reset): void {
     for (const command of this.pending) {
-      // A new cluster refuses the command in flight, which proves that this attempt has not run.
+      // After a change of cluster, let a command in flight wait for the new cluster's refusal, which proves
+      // that this attempt has not run.
       const awaitsRefusal = reason === 'clusterChanged' && command.inFlight > 0;
       if (!awaitsRefusal) this.#cancel(command, command.createExpiredError(error));
     }
@@ -353,9 +368,7 @@ export class CommandExecutor {
     else if (!this.#isOpening) void this.#openSession();
   }
 
-  /**
-   * Opens a session. An attempt may time out long before the commands that need it; then another one follows.
-   */
+  /** Opens a session. Retries while commands are queued, because their deadlines may outlast an attempt. */
   async #openSession(): Promise<void> {
     this.#isOpening = true;
     try {
@@ -385,13 +398,14 @@ export class CommandExecutor {
       this.#adoptSession(session);
       return session;
     } catch (thrown) {
-      // A limit may refuse the first lease for a long time. The commands that need none must not wait for it.
+      // Fall back to brief sessions: a limit may refuse the first lease for a long time, and commands that
+      // need no lease must not wait for it.
       if (this.#lease.stage === 'needed') this.#lease.stage = 'unneeded';
       throw thrown;
     }
   }
 
-  /** Continues in a session that has just opened, unless that has happened already. */
+  /** Creates the pipeline for a session that has just opened, unless a pipeline exists already. */
   #adoptSession(session: SessionId): void {
     if (this.#pipeline || this.#sessions.session !== session) return;
     if (!isBriefSession(session)) this.#lease.stage = 'usual';
@@ -417,7 +431,7 @@ export class CommandExecutor {
 
   #expire({ error, session }: SessionExpired): void {
     const isReplaceable = this.#isReplaceable(session as SessionId);
-    // The commands in flight may return to the queue.
+    // The commands in flight may be queued again for the next session, so later commands wait for them.
     if (isReplaceable) this.holdUntil(this.#sent);
     const pipeline = this.#pipeline;
     this.#pipeline = undefined;
@@ -470,9 +484,12 @@ export class CommandExecutor {
     this.#deadlines.stop();
   }
 
-  /** If the group refuses the ticket of the first batch, opens a session without one. */
+  /**
+   * Proposes to open a session. If the group refuses the ticket that identifies an earlier attempt (see
+   * {@link FirstBatch}), rejects the commands of that attempt and opens a session without a ticket.
+   */
   async #proposeOpening(proposal: ClientProposal): Promise<Reply> {
-    // The first batch takes all commands of this turn.
+    // Wait for the end of this event loop turn, so that all its commands can travel with the request.
     await new Promise<void>((resolve) => afterEventLoopTurn(resolve));
     try {
       const reply = await this.#propose(proposal);
@@ -502,7 +519,7 @@ export class CommandExecutor {
       {},
       (attempt) =>
         this.#proposeOnce(proposal, attempt).catch((thrown: unknown) => {
-          // The commands that wait for a session may time out first, and must then name the cause.
+          // Record the cause: queued commands may time out before the retries end, and must then report it.
           if (!this.#pipeline)
             for (const command of this.#queue.toArray()) command.lastError = DecoraftError.from(thrown);
           throw thrown;

@@ -39,7 +39,7 @@ import type { PendingCommand } from './pending-command.js';
 import { needsLease } from './session.js';
 
 const PROPOSE = methodId(GROUP_METHOD.propose);
-/** A command that has waited long is only sent if it has this many times the recent latency left. */
+/** A command past half its timeout is only sent if its remaining time is this multiple of the latency. */
 const LATENCY_MARGIN = 3;
 
 export interface CommandPipelineOptions extends GroupCallContext {
@@ -67,7 +67,7 @@ export interface CommandPipelineOptions extends GroupCallContext {
  * or too little costs time but is never wrong.
  */
 export class CommandPipeline {
-  /** Whether a command was cancelled that may still run. Only this session can keep it before the later ones. */
+  /** Whether a cancelled command may still run. Only this session orders it before later commands. */
   hasAbandoned = false;
   readonly #options: CommandPipelineOptions;
   /** Commands with a sequence number and no reply, by number, in order. */
@@ -79,7 +79,7 @@ export class CommandPipeline {
   #sentUpTo = 0;
   /** Number of unanswered commands up to `#sentUpTo`. */
   #inFlight = 0;
-  /** Size of their arguments. */
+  /** Size of the arguments of the commands in flight. */
   #inFlightBytes = 0;
   /** The last `Overloaded` error since the last reply. */
   #overload: DecoraftError | undefined;
@@ -93,12 +93,11 @@ export class CommandPipeline {
   #expiry: DecoraftError | undefined;
   #isClosed = false;
   #isScheduled = false;
-  /** Number of requests sent so far. */
   #requests = 0;
   /** The shorter of the latest two round trips, because one pause of a node does not predict the next reply. */
   #latencyMs = 0;
   #lastRoundTripMs = 0;
-  /** The requests up to this number have overlapped with the last round trip, so they share its pauses. */
+  /** Requests up to this number are not timed: they overlap the last timed one, and share its pauses. */
   #measuredUpTo = 0;
 
   constructor(options: CommandPipelineOptions) {
@@ -112,10 +111,7 @@ export class CommandPipeline {
     return createRefusal('Overloaded', message);
   }
 
-  /**
-   * Sends as many commands as allowed at the end of this turn. Call it whenever a command was queued or
-   * settled.
-   */
+  /** Schedules sending for the end of this event loop turn. Call it after a command is queued or settled. */
   advance(): void {
     if (this.#isScheduled || !this.#hasUnsent) return;
     this.#isScheduled = true;
@@ -132,7 +128,7 @@ export class CommandPipeline {
     else this.#recover(this.#sentUpTo + 1);
   }
 
-  /** Continues after the commands that have travelled with the opening of the session. Must be the first call. */
+  /** Takes over the commands that were sent with the request to open the session. Must be the first call. */
   adopt({ commands, response, route }: SentBatch): void {
     for (const [at, command] of commands.entries()) {
       this.#options.queue.remove(command.queueEntry!);
@@ -148,7 +144,7 @@ export class CommandPipeline {
 
   /** Cancels a command: it is never sent again, and later ones do not wait for it. */
   cancel(command: PendingCommand): void {
-    // It may belong to the previous session.
+    // The command may belong to the previous session.
     if (this.#pending.get(command.sequence) !== command) return;
     this.#noteCancelled(command);
     this.#settle(command);
@@ -160,10 +156,7 @@ export class CommandPipeline {
     this.hasAbandoned ||= mayBeApplied;
   }
 
-  /**
-   * Handles the expiry of the session: rejects all commands except those in flight, which may still receive a
-   * reply.
-   */
+  /** Rejects all commands of the expired session, except those in flight, which may still receive a reply. */
   expire(error: DecoraftError): void {
     if (this.#expiry) return;
     this.#expiry = error;
@@ -249,8 +242,8 @@ export class CommandPipeline {
   }
 
   /**
-   * Whether replicas would reject this command again: they wait for the cancelled one before it, and learn of
-   * the cancellation only when all earlier commands are settled.
+   * Whether a resend must wait, because the previous command was cancelled. Replicas reject this command
+   * until they learn of the cancellation from `acknowledged`, which needs all earlier commands to be settled.
    */
   #wouldBeOutOfOrder(sequence: number): boolean {
     return this.#failures > 0 && this.#inFlight > 0 && this.#cancelled.has(sequence - 1);
@@ -298,15 +291,11 @@ export class CommandPipeline {
     this.#measuredUpTo = this.#requests;
   }
 
-  /**
-   * Rejects commands that cannot be encoded: this runs in a later turn, where an exception would end the
-   * process.
-   */
+  /** Rejects the commands if encoding fails. This runs in a callback, where a throw would end the process. */
   #encode(batch: readonly PendingCommand[]): Uint8Array | undefined {
     const { session } = this.#options;
     const first = batch[0]!;
-    // Encoded for every attempt, because `acknowledged` has advanced since and lets replicas drop more
-    // replies.
+    // Encode each attempt again: `acknowledged` may have advanced, which lets replicas drop more replies.
     const origin = {
       session,
       sequence: first.sequence,
@@ -348,10 +337,7 @@ export class CommandPipeline {
     this.advance();
   }
 
-  /**
-   * Repeats a command whose reply did not fit into the response. Replicas return the reply that they have
-   * cached.
-   */
+  /** Repeats a command whose reply did not fit into the response. Replicas then return the cached reply. */
   #fetchAgain(command: PendingCommand, number: number): void {
     command.mayHaveHappened = true;
     if (this.#mayRetry(command, number)) this.#recover(command.sequence);
@@ -399,10 +385,7 @@ export class CommandPipeline {
     this.#recover(this.#getFirstToResend(command, error), error);
   }
 
-  /**
-   * Whether the command needs another attempt after request `number`. Rejects it if the session or client has
-   * ended.
-   */
+  /** Whether to retry a command after request `number`. Rejects it if the session or the client has ended. */
   #mayRetry(command: PendingCommand, number: number): boolean {
     if (this.#expiry) this.#rejectUnlessInFlight(command, command.createExpiredError(this.#expiry));
     else if (this.#isClosed) this.#rejectUnlessInFlight(command, command.createTimeoutError());
@@ -411,16 +394,16 @@ export class CommandPipeline {
   }
 
   /**
-   * Returns the first sequence number to resend. A leader that misses the previous command did not receive
-   * what was sent over an older connection, which may be dead: then everything unanswered is resent.
+   * Returns the first sequence number to resend. "Out of order" means that the leader lacks an earlier
+   * command, which may be lost on an older, dead connection. So all unanswered commands are resent.
    */
   #getFirstToResend({ sequence }: PendingCommand, error: DecoraftError): number {
     return isOutOfOrder(error) ? Math.min(this.#pending.firstKey, sequence) : sequence;
   }
 
   /**
-   * Whether a retry can succeed before the deadline. If the group stays overloaded until then, the caller
-   * should learn that now, unless the outcome of an earlier attempt must be found out.
+   * Whether a retry can start before the deadline. If `retryAfterMs` reaches beyond it, the command fails at
+   * once, unless it may have been applied: only a retry can find that out.
    */
   #hasTime({ deadlineMs, mayBeApplied }: PendingCommand, error: DecoraftError): boolean {
     const hintMs = mayBeApplied || !isTransient(error) ? 0 : (error.retryAfterMs ?? 0);
@@ -474,8 +457,9 @@ export class CommandPipeline {
   }
 
   /**
-   * Handles a permanent error, which says nothing about the other attempts. Waits for those in flight. If one has
-   * ended without a response, withdraws the command: the reply then tells whether it has run.
+   * Handles a permanent error of one attempt. Other attempts may still succeed, so this waits for those in
+   * flight. If any has an unknown outcome, sends a `withdraw` proposal, whose reply is the command's reply if
+   * it has run, and otherwise `Cancelled`.
    */
   #refuse(command: PendingCommand, error: DecoraftError): void {
     command.refusal ??= error;
@@ -518,12 +502,11 @@ function canFollow(previous: PendingCommand, next: PendingCommand): boolean {
   return isConsecutive && isSameMetadata(previous.options.metadata, next.options.metadata);
 }
 
-/**
- * Returns the error of a command that the group rejected without running it; `undefined` for any other reply.
- */
+/** Returns the error if the group has rejected a command without running it, otherwise `undefined`. */
 function getRejection(reply: Reply): DecoraftError | undefined {
   const { index, outcome, term } = reply;
-  // A sealed session still exists, and the commands before this one may need their replies from it.
+  // A `needsLease` reply has the code `SessionExpired`, but must not end the brief session: that session
+  // still exists, and earlier commands may need their replies from it.
   if (outcome.kind === 'value' || needsLease(reply)) return undefined;
   const { code, message } = outcome;
   if (code === 'SessionExpired') return createRefusal(code, message, { index, term });

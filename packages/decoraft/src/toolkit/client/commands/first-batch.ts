@@ -12,7 +12,7 @@ import { isTransient } from '../connection/retry.js';
 import type { InFlightWindow } from './in-flight-window.js';
 import type { PendingCommand } from './pending-command.js';
 
-/** Small enough for any limit of messages, and for the first packets of a connection. */
+/** Fits any limit on the size of messages, and the first packets of a connection. */
 const MAX_ARGUMENT_BYTES = 8_192;
 
 /** Commands that may have run as the first ones of a session. */
@@ -31,8 +31,8 @@ type Send = (proposal: OpenSessionProposal) => Promise<BatchResponse>;
 /**
  * Sends the first commands of a client with the request that opens its session, which saves two round trips.
  *
- * Only the first attempt carries commands. If its outcome is unknown, the next attempts carry its ticket, and so
- * find the same session. The pipeline then repeats the commands there, like any others.
+ * Only the first attempt carries commands. It also has a *ticket*, a random ID. If its outcome is unknown,
+ * later attempts send that ticket, and so find the same session. The pipeline repeats the commands there.
  */
 export class FirstBatch {
   readonly #context: GroupCallContext;
@@ -55,7 +55,7 @@ export class FirstBatch {
     this.#mayCarry = mayCarry;
   }
 
-  /** Whether commands were sent, whose session the next attempt must find. */
+  /** Whether an attempt has carried commands, so that the next attempt must find the same session. */
   get isSent(): boolean {
     return this.#sent !== undefined;
   }
@@ -65,7 +65,7 @@ export class FirstBatch {
     this.#isFirstAttempt = !this.#sent;
   }
 
-  /** Returns the batch once. Its commands must never be sent in another session than that of its ticket. */
+  /** Returns and forgets the sent batch. Its commands may only be repeated in the session of its ticket. */
   take(): SentBatch | undefined {
     const sent = this.#sent;
     this.#sent = undefined;
@@ -102,7 +102,7 @@ export class FirstBatch {
     for (const command of this.take()?.commands ?? []) command.mayHaveHappened = false;
   }
 
-  /** All or none, so that the commands of one turn remain one batch. */
+  /** Whether all commands fit. Otherwise none is carried, so commands called together remain one batch. */
   #canCarry(commands: readonly PendingCommand[]): boolean {
     const bytes = commands.reduce((sum, command) => sum + command.bytes, 0);
     return (

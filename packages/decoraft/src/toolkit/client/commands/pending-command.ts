@@ -24,8 +24,7 @@ export interface PendingCommandOptions {
   readonly call: MachineCall;
   readonly options: CallOptions;
   readonly args: CallArguments | undefined;
-  /** Set for a proposal that is not a command. It travels alone, and `resolvers` receives its whole reply, or the
-   * unchanged error. */
+  /** Set for a non-command proposal. It is sent alone, and `resolvers` gets the raw reply or error. */
   readonly createProposal: ((origin: RequestId) => ClientProposal) | undefined;
   readonly resolvers: Resolvers;
 }
@@ -59,16 +58,16 @@ export class PendingCommand {
   lastError: DecoraftError | undefined;
   /** The permanent error of an attempt. Earlier attempts may have succeeded, or may still succeed. */
   refusal: DecoraftError | undefined;
-  /** Whether further attempts send a withdrawal instead, to find out if {@link refusal} is the outcome. */
+  /** Whether retries send a `withdraw` proposal instead, whose reply shows if an earlier attempt has run. */
   isWithdrawing = false;
   /** Resolved, rejected or cancelled: later replies are ignored. */
   isSettled = false;
-  /** Removes the listener from its signal. */
+  /** Removes the abort listener from `options.signal`. */
   removeListener: (() => void) | undefined;
 
   #settled: PromiseWithResolvers<void> | undefined;
 
-  /** @param first The same command in the group that it has left. */
+  /** @param first The original, if this is a copy from {@link moveTo}. Its order and deadline are kept. */
   constructor(
     { args, call, createProposal, options, resolvers }: PendingCommandOptions,
     nowMs: number,
@@ -94,7 +93,7 @@ export class PendingCommand {
     return !this.createProposal && !this.isWithdrawing;
   }
 
-  /** Returns a copy for another group or session. This command must never settle its caller. */
+  /** Returns a copy for another group or session. Only the copy may then settle the caller's promise. */
   moveTo(call: MachineCall): PendingCommand {
     const { args, createProposal, options } = this;
     return new PendingCommand({ args, call, createProposal, options, resolvers: this.#resolvers }, 0, this);
@@ -119,7 +118,6 @@ export class PendingCommand {
     this.#resolvers.reject(this.createProposal ? reason : addOperationNames(reason, this.call));
   }
 
-  /** Whether the command may have been applied, as far as is known. */
   get mayBeApplied(): boolean {
     return this.mayHaveHappened || this.inFlight > 0;
   }
@@ -134,20 +132,16 @@ export class PendingCommand {
     return createCommandError(what, options, { kind: 'timedOut', mayHaveHappened: mayBeApplied, lastError });
   }
 
-  /** Creates the error for a command that failed permanently with `lastError`. */
   createFailedError(lastError: DecoraftError): DecoraftError {
     const { mayBeApplied: mayHaveHappened, options, what } = this;
     return createCommandError(what, options, { kind: 'failed', mayHaveHappened, lastError });
   }
 
-  /**
-   * Creates the error for a command whose session has expired, or whose user has left: it can no longer be
-   * retried safely.
-   */
+  /** Creates the error for a command that cannot be retried safely: its session expired or its user left. */
   createExpiredError(cause: DecoraftError): DecoraftError {
     const { mayBeApplied: mayHaveHappened, what } = this;
     const effect = mayHaveHappened ? 'it may have been applied' : 'it was not applied';
-    // After `Unauthenticated`, a caller would log in and repeat the command.
+    // Hide `Unauthenticated` if the command may have run: the caller would log in and run it a second time.
     const code = mayHaveHappened && cause.code === 'Unauthenticated' ? 'Indeterminate' : cause.code;
     const reset = getDetail(cause, 'reset');
     return new DecoraftError(code, `${what}: ${getErrorMessageWithoutCode(cause)}; ${effect}`, {

@@ -4,7 +4,7 @@ import { type CallOptions, DEFAULT_TIMEOUT_MS } from './options.js';
 
 type Turn =
   | { readonly kind: 'command'; readonly name: string }
-  /** `start` removes the turn from its queue. */
+  /** `start` removes this item from its queue, and starts the query. */
   | { readonly kind: 'query'; readonly start: () => void };
 
 /**
@@ -13,7 +13,7 @@ type Turn =
  */
 export class CallOrder {
   readonly #clock: Clock;
-  /** By machine, then by key: the pending commands and the waiting queries in call order. A command is always first. */
+  /** Pending commands and waiting queries in call order, by machine and key. A command is always first. */
   readonly #turns = new Map<string, Map<string | undefined, WaitQueue<Turn>>>();
 
   constructor(clock: Clock) {
@@ -71,7 +71,7 @@ export class CallOrder {
       kind: 'query',
       start: () => {
         leave();
-        // Whole milliseconds let the queries of one turn share a request again.
+        // Round down: queries that start together can only share a request if their timeouts are equal.
         start({ ...options, timeoutMs: Math.max(1, Math.floor(deadlineMs - this.#clock.monotonicMs())) });
       },
     });

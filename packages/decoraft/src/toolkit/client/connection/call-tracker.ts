@@ -26,7 +26,7 @@ export class CallTracker {
     this.#clock = clock;
   }
 
-  /** The named call that has been pending longest, and the number of pending named calls. */
+  /** The oldest pending call and the number of pending calls, without those whose `what` is empty. */
   get oldest(): (Pick<PendingCall, 'what' | 'sinceMs'> & { readonly count: number }) | undefined {
     const named = this.#pending.toArray().filter(({ what }) => what !== '');
     const [oldest] = named;
@@ -56,8 +56,8 @@ export class CallTracker {
   }
 
   /**
-   * Rejects the calls of an epoch that has ended. Commands are left to their executor, which can tell whether
-   * they may have run.
+   * Rejects the pending calls when the user or the cluster changes. Commands are left to their executor,
+   * which can tell whether they may have run.
    */
   interrupt(error: DecoraftError): void {
     for (const call of this.#pending.toArray()) {
@@ -101,7 +101,8 @@ export class CallTracker {
       const removeListener = signal && onAbort(signal, () => call.reject(takeAbortReason(signal)));
       const entry = this.#pending.add(call);
       try {
-        // A call may start the background work of the connection, such as its heartbeats.
+        // Leave the context of the caller's stream: a call may start work that outlives it, such as
+        // heartbeats.
         runOutsideStream(() => start(call));
       } catch (thrown) {
         call.reject(thrown);
@@ -109,7 +110,7 @@ export class CallTracker {
     });
   }
 
-  /** Adds a call to `Login.heldCalls`. It does not start if it has timed out or was cancelled by then. */
+  /** Delays a call until `refreshToken()` ends. It never starts if it times out or is cancelled first. */
   hold(call: PendingCall, options: CallOptions, held: HeldCall[], start: () => void): void {
     const { signal, timeoutMs = DEFAULT_TIMEOUT_MS } = options;
     call.isHeld = true;
@@ -151,7 +152,6 @@ export class CallTracker {
   }
 }
 
-/** A call of the user. */
 export interface PendingCall extends Resolvers {
   /** `machine.method`; empty for calls that may take any length of time. */
   readonly what: string;
@@ -170,7 +170,6 @@ export function takeAbortReason({ reason }: AbortSignal): unknown {
   return reason instanceof DecoraftError ? Object.assign(reason, { mayHaveHappened: true }) : reason;
 }
 
-/** Passes the result of `work` to `resolvers`. */
 export function settleWith(resolvers: Resolvers, work: Promise<unknown>): void {
   work.then(
     (result) => resolvers.resolve(result),

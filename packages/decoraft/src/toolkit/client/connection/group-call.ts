@@ -50,7 +50,7 @@ export interface MachineCall {
   readonly args: readonly unknown[];
   /** The key of the entity that is called. It selects the group after a split, and keeps calls in order. */
   readonly key?: string | undefined;
-  /** The machine that has that entity, if the call goes to another one, as the calls of operators do. */
+  /** The machine to which `key` belongs, if that is not `machine`, as in the calls of operators. */
   readonly keyMachine?: string | undefined;
   /** Whether the query is an index over entities, which all parts of a split group serve together. */
   readonly isIndex?: boolean | undefined;
@@ -83,7 +83,7 @@ export type CallTarget = Pick<MachineCall, 'key' | 'keyMachine' | 'machine'>;
 
 /** Finds the counterpart of an executor in another part of a split group. */
 export interface KeyRouter<Part> {
-  /** Returns the one for the group that holds the key of a call, as far as this client is informed. */
+  /** Returns the executor of the group that holds the call's key, according to the routes known so far. */
   find(call: CallTarget): Part;
   /**
    * Records the child that a `Moved` error names.
@@ -121,10 +121,7 @@ export async function routeToLeader(
   return nodes.toLeader(signal);
 }
 
-/**
- * Waits for a route until the deadline of the call. The backoff and the timeout of a connection may be
- * longer.
- */
+/** Waits for a route only until the call's deadline: a backoff or a connection attempt may take longer. */
 export async function awaitRoute(
   { nodes, ports }: GroupCallContext,
   { deadlineMs }: RetryAttempt,
@@ -158,7 +155,7 @@ export async function callGroup(
     if (isTransient(thrown) && !isOverloaded(thrown)) nodes.doubtLeader(route.address);
     if (error.code === 'DeadlineExceeded') {
       nodes.noteSilent(route.address);
-      // The quota of one user may have delayed the response, while the connection serves the others.
+      // With `actAs`, a timeout may be due to that user's quota, so it does not show a dead connection.
       const mayBeDead = user === undefined || route.channel.isSilent;
       if (mayBeDead && options.timeoutMs >= ATTEMPT_TIMEOUT_MS) nodes.doubtConnection(route);
     }
@@ -173,10 +170,7 @@ export function isServiceMissing(thrown: unknown): boolean {
   return hasCode(thrown, 'Unimplemented') && getDetail(thrown, 'isAbsent') === true;
 }
 
-/**
- * Creates the error to throw if {@link isServiceMissing} is true. The retry goes to another node; this one is
- * avoided for a while.
- */
+/** Creates the error for {@link isServiceMissing}. Retries avoid this node for a while. */
 export function createNotHostedError(nodes: NodeRouter, address: string, cause: unknown): DecoraftError {
   nodes.doubtLeader(address);
   nodes.noteSilent(address);
@@ -204,12 +198,10 @@ export function encodeCall(call: MachineCall, { bytes }: CallArguments): Call {
   return { machine: machineId(call.machine), operation: call.operation as OperationId, args: bytes };
 }
 
-/** Whether so many calls, with arguments of this total size, may travel in one request. */
 export function fitsBatch(count: number, bytes: number): boolean {
   return count <= MAX_BATCH_CALLS && bytes <= MAX_BATCH_ARGUMENT_BYTES;
 }
 
-/** Passes the value or the error of a reply to the caller. */
 export function deliverReply(reply: Reply, call: MachineCall, resolvers: Resolvers): void {
   try {
     resolvers.resolve(getReplyValue(reply));

@@ -2,29 +2,32 @@ import { type ChildGroup, type GroupRoutes, hasSlot, machineId } from '../../pro
 import { type Channel, decodeValue } from '../../rpc/index.js';
 import type { GroupCallContext } from './group-call.js';
 
-/** @param root The service of a group. */
+/** Returns a split group's routes, as received on a channel. @param root The root's RPC service ID. */
 export function findRoutes({ routes }: Channel, root: number): GroupRoutes | undefined {
   return routes && (decodeValue(routes) as GroupRoutes[]).find(({ service }) => service === root);
 }
 
-/** The routes of a split group from the hello of a node. Replies with `Moved` correct whatever they lack. */
+/**
+ * Which child of a split group holds which keys, as a node has reported in its handshake. The routes may be
+ * incomplete: `Moved` replies supply the rest.
+ */
 export class KnownRoutes {
   readonly #root: GroupCallContext;
   #machines: ReadonlyMap<number, boolean> | undefined;
-  /** By the service of their parent. */
+  /** The child groups, by the RPC service ID of their parent. */
   #children: ReadonlyMap<number, readonly ChildGroup[]> | undefined;
 
   constructor(root: GroupCallContext) {
     this.#root = root;
   }
 
-  /** Returns `undefined` unless the entities of the machine are known to move. */
+  /** Returns `undefined` unless the routes say that a split moves this machine's entities to child groups. */
   isPartitioned(machine: string): boolean | undefined {
     if (!this.#machines) this.#read();
     return this.#machines?.size ? this.#machines.get(machineId(machine)) : undefined;
   }
 
-  /** @param parent The service of a group. */
+  /** @param parent The RPC service ID of the parent group. */
   findChild(parent: number, slot: number): ChildGroup | undefined {
     return this.#children?.get(parent)?.find((child) => hasSlot(child, slot));
   }
@@ -37,7 +40,8 @@ export class KnownRoutes {
     const routes = findRoutes(nodes.findConnected(address)!.channel, service);
     this.#machines = new Map();
     if (!routes || seen.checkCluster(routes)) return;
-    // A client that only calls parts must also notice when another cluster has replaced this one.
+    // Record the root's cluster ID, so that a client that only calls children also notices a replaced
+    // cluster.
     seen.note({ cluster: routes.cluster, index: 0 });
     this.#machines = new Map(routes.machines);
     this.#children = Map.groupBy(routes.parts, ({ parent }) => parent);

@@ -16,7 +16,6 @@ function decodeParts(token: string): readonly ReadToken[] {
   );
 }
 
-/** A log index and the cluster that it belongs to. */
 export interface SeenPosition {
   readonly cluster: number;
   readonly index: number;
@@ -29,7 +28,7 @@ export interface SeenPosition {
 export class LastSeenIndex {
   /** The ID of the group's RPC service. */
   readonly #service: number;
-  /** For the root of a split group: those of its descendants by their services. `undefined` for a descendant. */
+  /** In the root of a split group: the index of each descendant, by RPC service ID. Otherwise `undefined`. */
   readonly #descendants: Map<number, LastSeenIndex> | undefined;
   /** 0 until a reply or token has identified the cluster. */
   #cluster = 0;
@@ -71,7 +70,7 @@ export class LastSeenIndex {
     return this.#cluster === 0 ? undefined : { [SESSION_CLUSTER]: String(this.#cluster) };
   }
 
-  /** Records the index of an event. Its session already belongs to the known cluster. */
+  /** Records the index of an event. No cluster check is needed: its session belongs to the known cluster. */
   noteIndex(index: number): void {
     if (index > this.#index) this.#index = index;
   }

@@ -26,7 +26,6 @@ const REMOVED_MS = 30_000;
 /** How long a stopped node is not called. Its process may be restarted. */
 const STOPPED_MS = 5_000;
 
-/** How many learned addresses are kept. */
 const LEARNED_LIMIT = 64;
 
 const URL_SCHEME = /^wss?:\/\//;
@@ -42,14 +41,14 @@ export interface Route {
 }
 
 /**
- * Knows the nodes of a cluster, which of them leads and which are reachable. Also works if the client can
+ * Tracks the nodes of a cluster, which of them leads and which are reachable. Also works if the client can
  * only reach one address, such as a load balancer: nodes forward requests to the leader.
  */
 export class NodeRouter {
   onLeaderConfirmed: ((address: string) => void) | undefined;
   /** Called once, at the first call of a service that any member may serve. It must fetch the members. */
   onSpread: (() => void) | undefined;
-  /** How long the client waits after it has lost its last connection, unless a call needs one. See `LiveOpening`. */
+  /** Delays reconnecting after the last connection is lost, unless a call needs one. See `LiveOpening`. */
   returnDelayMs = 0;
   readonly #configured: readonly string[];
   readonly #pool: ChannelPool;
@@ -58,15 +57,12 @@ export class NodeRouter {
   readonly #unreachableSinceMs = new Map<string, number>();
   /** Connected nodes that let a call time out: their processes may hang. */
   readonly #silentSinceMs = new Map<string, number>();
-  /**
-   * Connected nodes that were removed or have stopped and reject every call. Not called before the given
-   * time.
-   */
+  /** Removed or stopped nodes, which are connected but reject every call. Not called until this time. */
   readonly #outOfServiceUntilMs = new Map<string, number>();
   readonly #forks = new Map<string, NodeRouter>();
   /** Members learned from the cluster, used when no configured address responds. */
   #learned: ReadonlySet<string> = new Set();
-  /** Reconnected at each refresh of the members, so calls during a fail-over need not dial the failed one. */
+  /** The members to keep connected, so a fail-over needs no dialling. Each member refresh redials them. */
   #standbys: readonly string[] = [];
   #leader: string | undefined;
   /** The last known leader, even if it is in doubt now. */
@@ -127,9 +123,7 @@ export class NodeRouter {
     );
   }
 
-  /**
-   * Opens the missing connections to members, unless none is connected: the client may only reach a proxy.
-   */
+  /** Connects to all members. Does nothing if none is connected yet: the client may only reach a proxy. */
   connectStandbys(members: readonly string[]): void {
     if (this.#isBehindProxy) return;
     this.#standbys = members.some((address) => this.#getConnected(address)) ? members : [];
@@ -152,13 +146,13 @@ export class NodeRouter {
   }
 
   /**
-   * Closes a connection that may be dead, which the keep-alive notices much later. Keeps it if calls can use
-   * a standby meanwhile: the node may only be overloaded, and handshakes of all its clients would keep it so.
+   * Closes a connection that may be dead, because the keep-alive detects that much later. Keeps it if another
+   * member is connected: the node may only be overloaded, and new handshakes of all clients add load.
    */
   doubtConnection({ address, channel }: Route): void {
     if (!this.#standbys.some((other) => other !== address && this.#getConnected(other)))
       channel.closeWhenIdle();
-    // The remaining standbys may be dead too, while the lost ones have restarted.
+    // Redial the other members: the connected ones may be dead too, and disconnected ones may have restarted.
     for (const other of this.#standbys) if (other !== address) this.#connectInBackground(other);
   }
 
@@ -170,7 +164,7 @@ export class NodeRouter {
     return others.map((address) => this.#getConnected(address)).find(Boolean) ?? route;
   }
 
-  /** Avoids a node that did not respond in time for a while. */
+  /** Marks a node that did not respond in time as silent, so that it is tried last for a while. */
   noteSilent(address: string): void {
     this.#silentSinceMs.set(address, this.#clock.monotonicMs());
   }
@@ -187,12 +181,11 @@ export class NodeRouter {
     return this.#known.some((other) => !this.#isOutOfService(other));
   }
 
-  /** Whether any usable node is connected. */
   get isConnected(): boolean {
     return this.#inService(this.#known).some((address) => this.#getConnected(address));
   }
 
-  /** Whether a usable node sends pulses to this client. */
+  /** Whether a usable node sends pulses: periodic messages that also report changes of the members. */
   get hasPulses(): boolean {
     return this.#inService(this.#known).some((address) => this.#pool.peek(address)?.hasPulses);
   }
@@ -205,10 +198,7 @@ export class NodeRouter {
     return [...this.#configured, ...this.#learned];
   }
 
-  /**
-   * Describes the connections, to explain slow calls: `no leader known; connected to a:1; b:1: connection
-   * refused`.
-   */
+  /** Explains slow calls: `no leader known; connected to a:1; b:1: connection refused`. */
   describe(): string {
     const connected = this.connectedAddresses;
     const failed = this.#known.flatMap((address) => {
@@ -235,10 +225,7 @@ export class NodeRouter {
     return route?.channel.isSilent ? undefined : route;
   }
 
-  /**
-   * The route that {@link to} or, without an address, {@link toAny} returns if that needs no waiting and no
-   * choice.
-   */
+  /** Synchronous fast path of {@link to} or, without an address, {@link toAny}. Never dials. */
   findConnected(address?: string): Route | undefined {
     if (address !== undefined) return this.#getConnected(address);
     const next = this.#configured[this.#turn % this.#configured.length]!;
@@ -259,7 +246,8 @@ export class NodeRouter {
       onSpread();
     }
     const addresses = among === 'all' && this.#learned.size > 0 ? this.#known : this.#configured;
-    // A node that has failed a call of the group, which a server with only services does not host.
+    // The fallback: a node marked silent. It may only have failed a group call because it hosts just
+    // services.
     let doubtful: Route | undefined;
     for (let left = addresses.length; left > 0; left--) {
       const address = addresses[this.#serviceTurn++ % addresses.length]!;
@@ -296,7 +284,7 @@ export class NodeRouter {
     if (connected)
       return connected.channel.isSilent ? ((await this.toDetour(leader)) ?? connected) : connected;
     if (this.#isUnreachable(leader)) return this.#findOtherRoute(leader, signal);
-    // After a failure, the next attempt waits for a backoff and may fail again.
+    // If dialling the leader has failed before, use another node: a redial waits for a backoff and may fail.
     const hasFailed = this.#unreachableSinceMs.has(leader) || this.#pool.lastError(leader) !== undefined;
     const detour = hasFailed && this.#getDetour(leader);
     if (detour) {
@@ -370,7 +358,10 @@ export class NodeRouter {
     }
   }
 
-  /** Closes a connection that a load balancer has passed to `member`, if only a new one can reach another node. */
+  /**
+   * Moves away from `member` if it was reached through a load balancer that is the only configured address.
+   * Closes the connection, because only a new one can reach another node.
+   */
   leave({ address, channel }: Route, member: string): void {
     if (this.#configured.length === 1 && toBareAddress(address) !== member) channel.closeWhenIdle();
   }
@@ -438,7 +429,6 @@ export class NodeRouter {
     return { address, channel };
   }
 
-  /** Returns a route if the node is already connected. */
   #getConnected(address: string): Route | undefined {
     const channel = this.#pool.peek(address);
     return channel && { address, channel };
@@ -464,9 +454,7 @@ export class NodeRouter {
     ];
   }
 
-  /**
-   * Returns all addresses if every known node is out of service: the caller needs the error of one of them.
-   */
+  /** Omits nodes that are out of service, unless all known nodes are: the call must then fetch an error. */
   #inService(addresses: readonly string[]): readonly string[] {
     if (
       this.#outOfServiceUntilMs.size === 0 ||
@@ -511,12 +499,9 @@ export function selectError(reason: unknown): unknown {
   return errors.find((error) => hasCode(error, 'Unauthenticated')) ?? errors[0];
 }
 
-/**
- * Operators replace members one at a time, so this is often enough to learn of each new one while an old one
- * is still there.
- */
+/** Operators replace members one at a time, so this finds each new member while an old one still responds. */
 const REFRESH_MS = 5_000;
-/** Pulses only report the changes in groups that a connected node hosts, so their receivers also poll, but rarely. */
+/** Poll rarely if a node pushes member changes (pulses), but still poll: it only covers its own groups. */
 const REFRESH_WITH_PULSES_MS = 300_000;
 
 export interface MemberRefresherOptions {
@@ -567,7 +552,7 @@ export class MemberRefresher {
     this.#refreshedMs = -Infinity;
   }
 
-  /** Queries each connected server, but one without the group only once: its clients would otherwise poll forever. */
+  /** Queries all connected servers. Skips those known to lack the group, to avoid polling them forever. */
   async #findGroup(): Promise<void> {
     const { nodes, refresh } = this.#options;
     const attempts = nodes.connectedAddresses.map(async (address) => {

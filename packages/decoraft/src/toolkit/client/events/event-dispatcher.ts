@@ -51,7 +51,6 @@ export type WholeRecord = Exclude<EventRecord, EventPartRecord>;
 
 export interface EventReaderOptions extends GroupCallContext {
   readonly logger: Logger;
-  /** Whether any subscription is left. */
   readonly hasSubscriptions: () => boolean;
   /** The last received position of each subscription; the stream continues after it. */
   readonly positions: () => readonly SubscriptionPosition[];
@@ -97,18 +96,12 @@ export class EventReader {
     this.#stream?.abort();
   }
 
-  /**
-   * Handles a possible change of leader: unless the stream comes from `address`, ends it or its connection
-   * attempt.
-   */
+  /** Restarts the stream or its connection attempt, unless it comes from `address`, the likely leader. */
   follow(address: string): void {
     if (this.#session !== undefined && this.#requestedFrom?.address !== address) this.resume();
   }
 
-  /**
-   * Reopens the stream if it comes from `address`, which did not respond: it might hang until the connection
-   * times out.
-   */
+  /** Reopens the stream if it comes from `address`, which did not respond, so the stream may hang. */
   suspect(address: string): void {
     if (this.#requestedFrom?.address === address) this.resume();
   }
@@ -203,7 +196,7 @@ export interface EventDispatcherOptions extends GroupCallContext {
   readonly isRoot: boolean;
   /** Whether the application waits for a call, or for something like a lock. */
   readonly isWaiting: () => boolean;
-  /** Resolves when the router finds these entities in the children that the group had at the call. */
+  /** Fetches the group's current children, so that `router` finds the targets that a split has moved. */
   readonly findChildren: (targets: readonly CallTarget[], options: CallOptions) => Promise<unknown>;
 }
 
@@ -218,10 +211,7 @@ export class EventDispatcher implements SubscriptionFeed {
   readonly #subscriptions = new Map<SubscriptionId, ClientSubscription>();
   /** Subscriptions with consumed events that are not acknowledged yet. */
   readonly #consumers = new Set<ClientSubscription>();
-  /**
-   * Registrations in flight. Until they return, an event with an unknown subscription ID may belong to one of
-   * them.
-   */
+  /** Registrations in flight. An event with an unknown subscription ID may belong to one of them. */
   #registering = 0;
   #early: WholeRecord[] = [];
   /** Subscriptions to entities that the group does not have. A split may have moved them. */
@@ -254,8 +244,8 @@ export class EventDispatcher implements SubscriptionFeed {
       onTimeout: (address) => this.#reader.suspect(address),
       onExpired,
     });
-    // Stream and heartbeat may both hang on a dead node. The users of a backend share its router, and wait for
-    // their next heartbeat.
+    // The stream and the heartbeat may both hang on a dead node, so also follow the leader that answers a
+    // command. The users of `actAs` share one `NodeRouter` and so cannot set this; they wait for a heartbeat.
     if (options.user === undefined)
       options.nodes.onLeaderConfirmed = (address) => this.#reader.follow(address);
     commands.onExpired(({ error }) => {
@@ -285,7 +275,7 @@ export class EventDispatcher implements SubscriptionFeed {
       origin,
       subscription: id,
     }));
-    // See `MAY_HAVE_MOVED`.
+    // A non-empty value is `MAY_HAVE_MOVED`: a split may have moved the subscription, so end it in the child.
     if (target.key === undefined || outcome.kind !== 'value' || outcome.value.length === 0) return;
     if (router.find(target) === this) await findChildren([target], { timeoutMs });
     const owner = router.find(target);
@@ -308,7 +298,7 @@ export class EventDispatcher implements SubscriptionFeed {
     return this.#heartbeats.send();
   }
 
-  /** Must be called for each pulse of a node. */
+  /** Must be called for each pulse, a node's periodic message. An idle client then sends its heartbeat. */
   handlePulse(): void {
     this.#heartbeats.handlePulse();
   }
@@ -387,9 +377,9 @@ export class EventDispatcher implements SubscriptionFeed {
   ): Promise<void> {
     await this.#options.commands.openLease();
     if (this.#closed) return subscription.endWithConnection();
-    // Its owner has closed it, and ends it in this group too.
+    // The application has closed the subscription meanwhile, and its `unsubscribe` reaches this group too.
     if (subscription.hasEnded && subscription.id !== undefined) return;
-    // An open stream has skipped its events.
+    // Reopen the stream: an open one has skipped the events of this subscription.
     this.resume();
     this.#add(subscription, id, session);
   }
@@ -397,7 +387,7 @@ export class EventDispatcher implements SubscriptionFeed {
   /** Moves the missing subscriptions to the children that have them, and ends the others. Never rejects. */
   async #findMissing(): Promise<void> {
     const { commands, findChildren, router } = this.#options;
-    // The other records of the same item.
+    // Wait until the other records of the same stream item are dispatched, so one lookup covers them all.
     await Promise.resolve();
     while (this.#missing.size > 0) {
       const missing = [...this.#missing];
@@ -467,7 +457,7 @@ export class EventDispatcher implements SubscriptionFeed {
     return positions;
   }
 
-  /** A new leader only knows logged positions, so acknowledge the rest now. */
+  /** When the stream resumes, acknowledges at once: a new leader only has the logged positions. */
   #setLive(isLive: boolean): void {
     for (const subscription of this.#subscriptions.values()) subscription.setLive(isLive);
     if (isLive) void this.acknowledge();
