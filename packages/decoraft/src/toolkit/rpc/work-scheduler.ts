@@ -10,10 +10,10 @@
  * with another kind, so the queries of a thousand users delay a command by one slice. Within a kind, the sources share
  * the time by the rules of `fair-queue.ts`.
  *
- * No order helps against one long call, because work cannot be interrupted. A user pays for such an *overrun* from its
- * quota, but only if it has delayed another caller: see `overruns.ts`.
+ * Work cannot be interrupted, so one long call (an *overrun*) delays the others in any order. Its user pays
+ * for that time from its quota, but only if another caller has had to wait: see `overruns.ts`.
  *
- * All work of visitors forms one kind, which gets half of the time at most: see `visitors/time.ts`.
+ * All work of visitors (anonymous users) is one kind, which gets at most half the time: see `visitors/time.ts`.
  *
  * Committed entries do not wait here, because they can be neither refused nor reordered: see `LogBudget` of `host/`.
  */
@@ -33,19 +33,20 @@ import { VisitorTime } from './visitors/time.js';
 
 /** Work cannot be interrupted, so the last call of a slice may exceed this time. */
 const SLICE_MS = 4;
-/** Work that is cheaper in one piece, such as the checks of a batch of commands, is only divided after this time. */
+/** Work that costs more when split, such as checking a batch of commands, is only split after this time. */
 export const LONG_SLICE_MS = 20;
 /**
- * Each millisecond by which a slice is too long adds a turn without work, for at most this share of the slice's time.
- * A message needs several turns from one socket to the next.
+ * After an overlong slice, the scheduler rests for one turn of the event loop per excess millisecond, but at
+ * most for this share of the slice's time. A message needs several such turns to get from one socket to the
+ * next.
  */
 const REST_SHARE = 0.25;
 const MAX_REST_TURNS = 16;
-/** A kind leaves one turn to the others for each slice that its last work has taken, up to this number. */
+/** After long work, its kind is skipped in the rotation once for each extra slice that it took, up to this number. */
 const MAX_SKIPPED_TURNS = 12;
-/** Slow work waits for a slice of its own, so that the replies to earlier work can leave. It waits this often at most. */
+/** Slow work is postponed to a fresh slice, so that earlier replies are sent first, but at most this many times. */
 const MAX_POSTPONEMENTS = 4;
-/** A pause is checked at this interval, so that no timer outlasts a closed server for long. */
+/** A paused source is checked at this interval, so that no timer outlasts a closed server for long. */
 export const PAUSE_CHECK_MS = 100;
 
 /**
@@ -53,11 +54,11 @@ export const PAUSE_CHECK_MS = 100;
  * repeat the request elsewhere while this node still works on it.
  */
 const MAX_WAIT_MS = 1_000;
-/** A wait for fewer slices is not an overload, but one slow call or a pause of the process. */
+/** A request is only refused after this many slices: fewer mean one slow call or a paused process, not overload. */
 const MIN_WAITED_SLICES = 4;
 const RETRY_AFTER_MS = 250;
 
-/** The time that a request may wait. It must leave at least as much for the work and the response. */
+/** Returns how long a request may wait: at most half of its remaining time, to leave the rest for the work. */
 export function getMaxWaitMs(remainingMs = Infinity): number {
   return Math.min(MAX_WAIT_MS, remainingMs / 2);
 }
@@ -109,7 +110,7 @@ export class WorkScheduler {
   readonly #queues = new Map<Kind, KindQueue>();
   /** The kinds with waiting work, in the order of their next turns. */
   readonly #rotation = new WaitQueue<KindQueue>();
-  /** The lane of the first kind that has the turn. It keeps the turn until it is empty, or the slice ends. */
+  /** The lane (one source's queue) being served, in the first kind of the rotation. Kept until it or the slice ends. */
   #turn: Lane | undefined;
   #forgottenAtMs = -Infinity;
   /** The value of {@link totalMs} at the start of the slice. */
@@ -129,9 +130,9 @@ export class WorkScheduler {
   /** The time of the running work within {@link runRequested}. */
   #requestedMs = 0;
   #isInRequest = false;
-  /** Whether the running work has come from the lane that has the turn. */
+  /** Whether the running work was queued, and so comes from the lane {@link #turn}. */
   #isFromQueue = false;
-  /** Set while the running work continues in microtasks. Ends that work. */
+  /** Set while the running work continues in microtasks: see {@link followMicrotasks}. Calling it ends that work. */
   #endFollowed: ((isPending: boolean) => void) | undefined;
   #awaitsMicrotasks = false;
 
@@ -151,7 +152,7 @@ export class WorkScheduler {
     return this.totalMs + runningMs - this.#sliceStartMs < SLICE_MS;
   }
 
-  /** Whether new work may use {@link runNow}. It must neither pass its own kind, nor use the turn of another. */
+  /** Whether new work may use {@link runNow}. It may neither overtake its kind's queue nor run within queued work. */
   mayRunNow(kind: Kind, source?: unknown): boolean {
     if (this.#isFromQueue || this.#endFollowed) return false;
     const queue = this.#queues.get(resolveKind(kind, source));
@@ -177,7 +178,7 @@ export class WorkScheduler {
     }
   }
 
-  /** Like {@link runNow}, but an overrun is that of `source`, also within the turn of another, such as its backend. */
+  /** Like {@link runNow}, but blames an overrun on `source` even within another source's work, such as a backend's. */
   runRequested<Result>(source: unknown, work: () => Result): Result {
     if (this.#isInRequest) return work();
     if (this.#startMs === undefined) return this.runNow(() => this.runRequested(source, work));
@@ -270,22 +271,23 @@ export class WorkScheduler {
     return work !== undefined && work === this.#endFollowed && this.hasTime;
   }
 
-  /** Returns a function that reports whether a request that waits from now on must be refused. */
+  /** Call when a request starts to wait. The returned function reports whether it has waited too long to run. */
   limitWait(remainingMs: number | undefined): () => boolean {
     const untilMs = this.#clock.monotonicMs() + getMaxWaitMs(remainingMs);
     const untilSlice = this.#sliceCount + MIN_WAITED_SLICES;
     return () => this.#sliceCount >= untilSlice && this.#clock.monotonicMs() >= untilMs;
   }
 
-  /** Records work that has not waited here, such as committed entries, so that it throttles no service. */
+  /** Records unscheduled work, such as committed entries, so that no `AwaitWindow` blames its service for the stall. */
   recordOtherWork(durationMs: number): void {
     this.#otherWorkMs += durationMs;
   }
 
   /**
-   * Must be called for each accepted connection. Node.js accepts only one per turn, and the others wait in the kernel,
-   * where the node can neither serve nor refuse them. If the turns were too few, it would only ever reach HTTP
-   * requests whose callers have timed out. So while connections arrive, each millisecond of a slice adds a turn.
+   * Must be called for each accepted connection. Node.js accepts only one per turn of the event loop, and the
+   * others wait in the kernel, where the node can neither serve nor refuse them. With too few turns, HTTP
+   * callers time out before they are accepted. So while connections arrive, each millisecond of a slice adds
+   * a turn.
    */
   recordConnection(): void {
     this.#hasAccepted = true;
@@ -318,7 +320,7 @@ export class WorkScheduler {
     if (queue.isInRotation || queue.size === 0) return;
     queue.isInRotation = true;
     this.#rotation.add(queue);
-    // In these two cases, the queues are served as soon as the running work ends.
+    // While queued work or followed microtasks run, no new slice is needed: the queues are served when they end.
     if (!this.#isFromQueue && !this.#endFollowed) this.#planSlice();
   }
 
@@ -388,7 +390,7 @@ export class WorkScheduler {
     runWithoutContext(this.#runQueued);
   }
 
-  /** Whether another turn without work must precede the next slice. */
+  /** Whether another turn of the event loop must pass without work before the next slice: see {@link REST_SHARE}. */
   #needsRest(restedTurns: number, restStartMs: number): boolean {
     const usedMs = this.totalMs - this.#sliceStartMs;
     if (this.#hasAccepted && restedTurns < usedMs) return true;

@@ -19,9 +19,9 @@ import { getNextStretch, getTimeoutMs, MAX_STRETCH, TimeoutBudget } from './time
 import { Watchdog } from './watchdog.js';
 import type { WatchedGroup } from './watchdog-thread.js';
 
-/** The entries into the user's code that get a timeout in one call, which may check thousands of subscribers. */
+/** One call may enter the user's code thousands of times, to check subscribers. Only this many get a timeout. */
 const MAX_TIMEOUTS_PER_CALL = 8;
-/** The thread of a timeout has an event loop, which takes up to six file descriptors. */
+/** Each timeout of `node:vm` starts a thread with an event loop, which takes up to six file descriptors. */
 const TIMEOUT_DESCRIPTORS = 8;
 
 let processRunner: Runner | undefined;
@@ -45,7 +45,7 @@ class ProcessSandbox implements Sandbox {
   readonly #options: ProcessSandboxOptions;
   /** A {@link WatchedGroup} as JSON. */
   #group = '';
-  /** The multiple of the usual timeout that the current try has. */
+  /** The timeout of the current try, as a multiple of the usual timeout. */
   #stretch = 1;
 
   constructor(options: ProcessSandboxOptions) {
@@ -78,7 +78,7 @@ class ProcessSandbox implements Sandbox {
     try {
       this.#options.files?.unreached.remove();
     } catch {
-      // The record stays true, because no further call runs.
+      // The file may stay: no further call runs, so the entries that it lists remain unreached.
     }
   }
 
@@ -111,7 +111,8 @@ class ProcessSandbox implements Sandbox {
     if (state.kind !== 'fault') return state;
     if (exceeded)
       return { kind: 'fault', fault: { ...exceeded, stack: exceeded.stack || state.fault.stack } };
-    // Only the timeout has ended the call, so it has not had the CPU for as long as its limit.
+    // The watchdog has seen no exceeded limit. So if the wall-clock timeout has ended the call, the call has
+    // not used up its CPU time, and runs again with a longer timeout.
     const getsAnotherTry =
       state.fault.cause === 'time' && this.#stretch < (watchdog.isRunning ? MAX_STRETCH : 2);
     if (!getsAnotherTry) return { kind: 'fault', fault: { ...state.fault, limitMs } };
@@ -149,7 +150,8 @@ class Runner implements Interrupter {
   }
 
   end(): RunState {
-    // Timeouts would protect only a small part of such a call, so it counts like a busy method.
+    // Timeouts protect only the first few times that a call enters the user's code. Charge the other times to
+    // the budget too, so that such a method counts as busy and stops getting timeouts.
     const unprotected = this.#entryCount - MAX_TIMEOUTS_PER_CALL;
     if (unprotected > 0) this.budget.take(this.run!.call.method, performance.now(), unprotected);
     this.run = undefined;
@@ -183,7 +185,7 @@ class Runner implements Interrupter {
     let codeMs = Infinity;
     const startMs = performance.now();
     this.#timeoutsLeft -= 1;
-    // Errors stay inside, so that one of the user cannot pass for the timeout.
+    // Catch the user's errors within the script, so that `runInContext` only throws for the timeout.
     this.#context['code'] = () => {
       const codeStartMs = performance.now();
       try {
@@ -208,12 +210,15 @@ class Runner implements Interrupter {
   }
 }
 
-/** If true, a timeout of `node:vm` would end code that is only paused at a breakpoint. */
+/** While a debugger is open, code gets no timeout of `node:vm`, which would end it at a breakpoint. */
 export function isDebuggerOpen(): boolean {
   return process.features.inspector && process.getBuiltinModule('node:inspector').url() !== undefined;
 }
 
-/** This record promises no terms, so its removal need not be durable. It only breaks a loop of crashes. */
+/**
+ * This record only breaks a loop of crashes. It has no `terms`, so it promises nothing about unfinished
+ * calls, and its removal need not be durable.
+ */
 function createCrashRecord({ call, limitMs, position }: LimitedRun): CallRecord {
   const fault = { cause: 'crash', limitMs, stack: '' } as const;
   return { timeMs: Date.now(), terms: [], fault, ...(position ? { position } : { call }) };
@@ -225,7 +230,7 @@ function withoutCaller(record: CallRecord): CallRecord {
   return record.call ? { ...record, call: { ...record.call, user: undefined, key: undefined } } : record;
 }
 
-/** Adds the promises of the last process to the kept records, and returns all of them. */
+/** Adds the last process's records (its unreached entries and its running call) to the kept ones, and returns all. */
 function recoverRecords(files: RecordFiles, logger: Logger): readonly CallRecord[] {
   const kept = files.readKept().slice(-MAX_RECORDS);
   const added = [files.unreached.read(), recoverRunning(files, logger)].filter(

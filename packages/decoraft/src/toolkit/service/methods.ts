@@ -75,7 +75,7 @@ function markFinal(kind: FinalError['kind'], error: DecoraftError): DecoraftErro
   return error;
 }
 
-/** Recognises an error by its identity, because the calls within a method may throw the same codes. */
+/** Looks an error up by its identity, not by its code: calls that a method makes may throw the same codes. */
 export function findFinalError(thrown: unknown): FinalError | undefined {
   return finalErrors.get(thrown as object);
 }
@@ -89,7 +89,7 @@ export function checkResult({ description }: Method, result: Uint8Array): void {
   checkValue(method.result, table.types, value, `the result of ${table.service}.${method.name}`);
 }
 
-/** Pads omitted optional arguments before the stream. */
+/** Inserts the caller's stream at its position, and pads omitted optional arguments before it with `undefined`. */
 function insertStream<Item>({ source }: ServiceMethod, args: readonly Item[], stream: Item): readonly Item[] {
   if (!source) return args;
   return [...Array.from({ length: source.at }, (_, at) => args[at]!), stream, ...args.slice(source.at)];
@@ -100,7 +100,7 @@ interface Input {
   readonly values: readonly InputParameter[];
   /** The schema of the caller's stream, if any, for one item at position 0. */
   readonly items: readonly InputParameter[];
-  /** The arguments that the gate has admitted, by payload, so that the schemas run once for each call. */
+  /** The arguments that the access check has decoded, by payload. The handler reuses them, so the schemas run once. */
   readonly authorized: WeakMap<Uint8Array, readonly unknown[]>;
 }
 
@@ -117,10 +117,7 @@ function readInput(service: RpcService, method: ServiceMethod, where: string): I
   };
 }
 
-/**
- * Decodes and checks the items of the caller's stream. Throws `InvalidArgument` into the handler's loop if
- * one is invalid.
- */
+/** Decodes and checks the items of the caller's stream. An invalid item throws `InvalidArgument` in the handler. */
 async function* readItems(
   { input, method, table, where }: Procedure,
   payloads: AsyncIterable<Uint8Array>,
@@ -131,7 +128,7 @@ async function* readItems(
   for await (const payload of payloads) {
     count += 1;
     const place = `${where}: item ${count} of ${name}`;
-    // The chunks of a file may fill a message.
+    // An item may fill a whole message, as the chunks of a file do. So only the number of values is limited.
     const limit = new InputLimit(Infinity, pass.account?.quotas.argumentBytes);
     yield pass.decode(() => {
       const value = checkValue(item, table.types, decodeValue(payload), place);
@@ -158,10 +155,7 @@ function encodeResult({ method, table, where }: Procedure, value: unknown): Uint
   }
 }
 
-/**
- * Includes the service, because a service that calls a method of another one directly does not start a call
- * of it.
- */
+/** Includes the service: if a method calls another service directly, that service must not see this call as its own. */
 interface CurrentCall {
   readonly service: object;
   readonly context: CallContext;
@@ -169,7 +163,7 @@ interface CurrentCall {
 
 const CURRENT_CALL = contextVariable<CurrentCall | undefined>(undefined, 'the context of a service');
 
-/** Only has the calls that have revealed a secret, or have failed. */
+/** Filled on demand: only for calls that have revealed a secret, or have failed. */
 const revealedByCall = new WeakMap<CallContext, RevealedSecrets>();
 
 function getRevealed(context: CallContext): RevealedSecrets {
@@ -183,10 +177,7 @@ collectRevealedWith(() => {
   return call && getRevealed(call.context);
 });
 
-/**
- * Also masks the secrets among the arguments: the code that reveals them may run outside of the call's
- * context.
- */
+/** Masks revealed secrets in an error, and all secret arguments, which code outside the call may have revealed. */
 function maskError(thrown: unknown, args: readonly unknown[], context: CallContext): unknown {
   const revealed = getRevealed(context);
   for (const secret of findSecrets(args)) revealed.add(readSecret(secret));
@@ -226,9 +217,9 @@ function encodeStreamItems(
       const { service } = procedure;
       let iterator: AsyncIterator<unknown> | undefined;
       const opened = Promise.resolve(items).then((iterable) => (iterator = getIterator(procedure, iterable)));
-      // Setting the context again for each item would cost more than encoding it.
+      // Bind the context once, because setting it for each item costs more than encoding the item.
       const requestItem = runInCall(service, context, () => bindToAsyncContext(() => iterator!.next()));
-      // The first `next` reports a failure, but it may wait long for credit or a writable socket.
+      // Avoid an unhandled rejection: the first `next` reports the failure, but may wait long for credit or the socket.
       opened.catch(() => undefined);
       let pending: Promise<IteratorResult<unknown>> | undefined;
       return {
@@ -246,7 +237,7 @@ function encodeStreamItems(
         },
         async return() {
           const own = await opened;
-          // An iterator without `return` cannot be stopped, so it works until it has produced its item.
+          // An iterator without `return` cannot be stopped, so wait until it has produced its pending item.
           await runInCall(service, context, () => (own.return ? own.return() : pending));
           return { done: true, value: undefined };
         },
@@ -261,7 +252,6 @@ function getIterator({ where }: Procedure, iterable: unknown): AsyncIterator<unk
   return Reflect.apply(open, iterable, []) as AsyncIterator<unknown>;
 }
 
-/** A method and the service that it belongs to. */
 interface Procedure {
   readonly service: RpcService;
   readonly table: ServiceTable;
@@ -277,8 +267,8 @@ interface Procedure {
 export type ErrorCodes = Readonly<Record<string, readonly (string | number)[]>>;
 
 /**
- * Throws a declared error in the form that machines use. Others, such as `ENOENT`, may contain secrets and
- * stay as they are.
+ * Throws an error that the method declares as `CommandRejected`, as machines do. Rethrows any other error,
+ * such as `ENOENT`, unchanged: it may contain secrets, so it must not become a message for the caller.
  */
 function rethrow({ codes, where }: Procedure, thrown: unknown): never {
   if (!(thrown instanceof Error)) throw thrown;
@@ -366,7 +356,8 @@ function createMethod(procedure: Procedure): Method {
       };
       const createLateError = (): Error => createSlowSubscriberError(procedure.where);
       const subscription = { maxDelayMs: MAX_EVENT_DELAY_MS, createLateError };
-      // Other callers cause the events, so a subscriber neither pays for them nor waits for its turn.
+      // Only the start waits for the scheduler. Other callers cause the events, so the subscriber does not
+      // pay for them.
       return { ...common, kind: 'stream', scheduling: 'start', subscription, handle };
     }
     default:
@@ -374,7 +365,7 @@ function createMethod(procedure: Procedure): Method {
   }
 }
 
-/** By the field of the service, because an instance may be registered several times. */
+/** Keyed by the event's field in the service, because one instance of a service may be registered several times. */
 const events = new WeakMap<object, ServiceEvent>();
 
 function getEvent({ method, service, table, where }: Procedure): ServiceEvent {

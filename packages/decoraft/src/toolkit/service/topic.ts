@@ -13,11 +13,11 @@ import type { CallContext } from '../rpc/index.js';
 
 /** A batch takes no event that would make it larger than this, unless it is empty. */
 const BATCH_BYTES = 65_536;
-/** A subscriber that lacks more bytes than this is dropped, however recent the events are. */
+/** A subscriber that lags by more bytes than this is dropped, however recent the events are. */
 const MAX_BEHIND_BYTES = 16 << 20;
 /** Subscribers are woken in groups, so that the scheduler can interrupt the work for a large topic. */
 const WAKE_COUNT = 16;
-/** The kind of work for the scheduler. */
+/** The `WorkScheduler` queues the waking of subscribers under this kind. */
 const DELIVERY = 'events of services';
 
 class Batch {
@@ -47,12 +47,12 @@ export interface Subscriber {
 export class Topic {
   readonly #server: CallContext['server'];
   readonly #nextBatches = new Map<Subscriber, Batch>();
-  /** In the order in which they have caught up, so those with a batch come first. */
+  /** The subscribers that wait for `wake`, longest first. So all that have a new batch precede all that have none. */
   readonly #waiting = new Set<Subscriber>();
   #newest = new Batch(0);
   #totalBytes = 0;
   #isWakePlanned = false;
-  /** Set while a subscriber may lack events. */
+  /** The timer of the next check for slow subscribers. Set while a subscriber may have unread events. */
   #review: Timer | undefined;
 
   constructor(server: CallContext['server']) {
@@ -104,7 +104,7 @@ export class Topic {
     return batch.sealed;
   }
 
-  /** The delay also gathers all events of this turn of the event loop in one batch. */
+  /** Wakes subscribers later, through the scheduler. So all events of this turn of the event loop share one batch. */
   #planWake(): void {
     if (this.#isWakePlanned) return;
     this.#isWakePlanned = true;

@@ -40,20 +40,20 @@ import { type Caller, type ConnectionInfo, Refusal } from '../service.js';
 import { Dispatcher, type ServerScope, SHUTTING_DOWN } from './dispatcher.js';
 import { compact } from './streams.js';
 
-/** The large results of a backend's users may fill this part of `maxBufferedBytes`. The rest is for small ones. */
+/** Large results for a backend's users may fill this share of `maxBufferedBytes`. Small results get the rest. */
 const USERS_BUFFER_SHARE = 0.75;
 const SMALL_RESULT_BYTES = 8_192;
 
-/** A payload is copied if its buffer has more other bytes than this. */
+/** A payload is copied if the rest of its buffer is larger than this: see {@link detach}. */
 const MAX_RETAINED_BYTES = 1_024;
 
-/** The kind of work for the scheduler. */
+/** The `WorkScheduler` queues the frames of users under this kind. */
 const USER_FRAMES = 'frames of users';
 
 export const TOO_MANY_UNSENT = 'the server has too many unsent bytes, and this connection has the most';
 const TOO_MANY_ARRIVING = 'the server has no memory for the incomplete hello of this connection';
 
-/** See `PartSender`. */
+/** The parts of a large message wait while the connection has more unsent bytes: see `PartSender`. */
 const PART_WINDOW_BYTES = 131_072;
 
 /**
@@ -68,16 +68,15 @@ function toPublicError(thrown: unknown, fullName: string, logger: Logger): Decor
   );
 }
 
-/** Only the payload of a running request is counted, so the request must not keep the rest of its message. */
+/** Copies a request out of a larger message. Only its payload counts as memory, so it must not retain the rest. */
 function detach(frame: RequestFrame): RequestFrame {
   const { metadata, payload } = frame;
   if (payload.buffer.byteLength - payload.length <= MAX_RETAINED_BYTES) return frame;
   return { ...frame, metadata: metadata?.slice(), payload: payload.slice() };
 }
 
-/** Writes the responses of one connection. */
 export class ResponseWriter {
-  /** For failures of handlers, which a caller can repeat. */
+  /** Logs the failures of handlers. Rate-limited, because a caller can repeat a failing call. */
   readonly logger: Logger;
   readonly #sink: FrameBatcher;
   readonly #maxPayloadBytes: number;
@@ -97,7 +96,7 @@ export class ResponseWriter {
     this.#scope = scope;
   }
 
-  /** Returns the writer for a user of this backend. Its results must not overflow the connection of all users. */
+  /** Returns the writer for one user of this backend. Its large results fail before they fill the shared connection. */
   forUser(user: Caller | undefined): ResponseWriter {
     const maxMessageBytes = this.#maxPayloadBytes + FRAME_OVERHEAD_BYTES;
     const writer = new ResponseWriter(this.#sink, maxMessageBytes, this.#scope, user);
@@ -124,7 +123,7 @@ export class ResponseWriter {
       throw new DecoraftError('Overloaded', message);
     }
     writePayload(this.#sink, kind, requestId, payload);
-    // No further frame fits into that message. Sending it now lets the next connection reuse its buffers.
+    // The current message has no room for another frame. Send it now, so the next connection can reuse its buffers.
     if (payload.length > SMALL_RESULT_BYTES) this.#sink.send();
   }
 
@@ -142,7 +141,6 @@ export class ResponseWriter {
     }
   }
 
-  /** Grants the caller credit for `bytes` of stream items. */
   grant(requestId: number, bytes: number): void {
     writeCredit(this.#sink, requestId, bytes);
   }
@@ -151,7 +149,6 @@ export class ResponseWriter {
     writeBare(this.#sink, 'end', requestId);
   }
 
-  /** Sends an error thrown by a handler. */
   fail(requestId: number, thrown: unknown, fullName: string): void {
     if (thrown instanceof Refusal) return this.refuse(requestId, thrown);
     const failure =
@@ -166,7 +163,7 @@ export class ResponseWriter {
     writePayload(this.#sink, 'refuse', requestId, encodeError(this.#maskBug(error), this.#maxPayloadBytes));
   }
 
-  /** A service may pass on the error of a call that it has made with its own rights. */
+  /** Hides the text of a bug from untrusted callers: a service may rethrow the error of a call made with its rights. */
   #maskBug(error: DecoraftError): DecoraftError {
     if (!this.#isUntrusted) return error;
     const { code, data } = error;
@@ -190,27 +187,25 @@ export class ServerConnection implements ConnectionEvents {
   #identified: IdentifiedConnection | undefined;
   #dispatcher: Dispatcher | undefined;
   #keepAlive: KeepAlive | undefined;
-  /**
-   * Set while there are too many unsent bytes. Resolves when they have been sent or the connection has ended.
-   */
+  /** Set while there are too many unsent bytes. Resolves when they have been sent or the connection has ended. */
   #congestion: PromiseWithResolvers<void> | undefined;
   #hasEnded = false;
   #isAuthenticating = false;
   /** Set after the hello of a user. */
   #account: Account | undefined;
-  /** Messages of a user that wait for its quota of work, or for their turn. The connection is paused meanwhile. */
+  /** A user's messages that wait for its quota of work, or for the scheduler. Reading is paused meanwhile. */
   readonly #inbox = new WaitQueue<{ readonly reader: ByteReader; readonly bytes: number }>();
   #isWaiting = false;
   #inboxBytes = 0;
-  /** See {@link receiving}. */
+  /** The memory that the transport holds for an incomplete message. */
   #arrivingBytes = 0;
-  /** Counts the memory of this connection. It is that of the account after the hello of a user. */
+  /** Counts the memory of this connection. After a user's hello, this is the holder of that user's account. */
   #holder: Holder;
   /** Unsent bytes, and received bytes that are not handled yet, as counted for {@link #holder}. */
   readonly #countedBytes = { input: 0, output: 0 };
   /** Set when the transport has dropped its buffers. */
   #isReleased = false;
-  /** The server's count of changes of members, as of the last pulse. */
+  /** The value of `ServerScope.memberChanges` when this connection sent its last pulse: see `pulses.ts`. */
   #memberChanges: number;
 
   constructor(scope: ServerScope, connection: AcceptedConnection, id: number, onClosed: () => void) {
@@ -234,13 +229,12 @@ export class ServerConnection implements ConnectionEvents {
     return this.#identified;
   }
 
-  /** Whether no request is pending. */
   get isIdle(): boolean {
     return this.#dispatcher?.isIdle ?? true;
   }
 
   message(message: Uint8Array): void {
-    // A client in this process delivers its messages in its own context.
+    // An in-process client calls this in its own async context. Handlers must not inherit its `StreamScope`.
     runOutsideStream(() => this.#receive(message));
   }
 
@@ -266,8 +260,8 @@ export class ServerConnection implements ConnectionEvents {
   drained(): void {
     this.#batcher.drained();
     this.#count('output', this.#account ? this.#batcher.heldBytes : this.#batcher.bufferedBytes);
-    // Without congestion, this only means that the kernel accepted the bytes. It also does so for half-open
-    // connections.
+    // Only a drain after congestion shows that the client is alive. Any other drain only means that the
+    // kernel has accepted the bytes, which it also does for a half-open connection.
     if (!this.#congestion) return;
     this.#keepAlive?.recordActivity();
     if (this.#batcher.bufferedBytes * 2 > this.#scope.limits.highWaterBytes) return;
@@ -436,7 +430,7 @@ export class ServerConnection implements ConnectionEvents {
     this.#batcher.flush();
   }
 
-  /** Users receive pulses, also those without quotas. */
+  /** Users receive pulses (periodic frames, see `pulses.ts`), even without quotas. Nodes and backends do not. */
   get #hasPulses(): boolean {
     return this.#identified?.caller?.servesOthers === false;
   }
@@ -534,9 +528,7 @@ export class ServerConnection implements ConnectionEvents {
     this.end(CloseCode.internalError, 'internal error');
   }
 
-  /**
-   * Pauses reading from a client that does not read its responses, and closes the connection if they pile up.
-   */
+  /** Pauses reading from a client that does not read its responses, and closes the connection if they pile up. */
   #checkCongestion(): void {
     const { limits } = this.#scope;
     const { bufferedBytes } = this.#batcher;
@@ -549,7 +541,7 @@ export class ServerConnection implements ConnectionEvents {
     this.#count('output', this.#account ? this.#batcher.heldBytes : bufferedBytes);
   }
 
-  /** Returns a holder that consists of this connection alone. */
+  /** Returns a holder that counts only this connection's bytes in `room`, and aborts the connection if evicted. */
   #createHolder(room: Room, reason: string): Holder {
     const holder = new Holder([room]);
     holder.addClosable(() => this.abort(reason));
@@ -571,7 +563,7 @@ export class ServerConnection implements ConnectionEvents {
     this.#count('input', 0);
     this.#count('output', 0);
     this.#isReleased = true;
-    // A method that still runs refers to this connection.
+    // Free the buffers now: a handler that still runs keeps this connection from being garbage-collected.
     this.#parts.clear();
     while (this.#inbox.size > 0) this.#inbox.shift();
   }

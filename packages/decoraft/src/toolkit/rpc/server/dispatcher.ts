@@ -44,12 +44,12 @@ import { createLateStartError, WaitingRequests } from './waiting-requests.js';
 const RUNNING_PER_PENDING = 2;
 
 /**
- * How long the request of a backend's user may wait for that user's quota of work. After a longer time, the
- * client would suspect the node, which also serves its other users.
+ * How long a request that a backend sends for a user may wait for that user's quota of work. After a longer
+ * wait, the backend's client would suspect that the node has failed, although it serves the other users.
  */
 const MAX_TURN_WAIT_MS = 2_000;
 
-/** A flood of refused requests has no claim to the free time of a node. */
+/** The work that each refused request costs its user's quota, so that a flood of them is throttled too. */
 const REFUSAL_WORK_MS = 0.1;
 
 /** An estimate of the memory of a running request, without its payload and its arguments. */
@@ -92,7 +92,7 @@ export interface DispatcherOptions {
   readonly connection: ConnectionInfo;
   /** See {@link StreamSenderPort.whenWritable}. */
   readonly whenWritable: () => Promise<void> | undefined;
-  /** Receives the errors that {@link Dispatcher.request} would have thrown, for a request that has waited. */
+  /** If a request has waited for the scheduler, this receives the errors that {@link Dispatcher.request} throws. */
   readonly onError: (thrown: unknown) => void;
 }
 
@@ -105,10 +105,7 @@ const METHOD_KIND = {
   send: 'one-way',
 } as const satisfies Record<RequestFrame['kind'], Method['kind']>;
 
-/**
- * Passes requests of one connection to their handlers, and sends the results in the order in which they
- * arrive.
- */
+/** Passes the requests of one connection to their handlers, and sends each result as soon as it is ready. */
 export class Dispatcher {
   readonly #scope: ServerScope;
   readonly #responses: ResponseWriter;
@@ -154,15 +151,14 @@ export class Dispatcher {
     });
   }
 
-  /** Whether no request is pending. */
   get isIdle(): boolean {
     return this.#calls.size === 0 && this.#streams.size === 0 && this.#waiting.size === 0;
   }
 
   /**
-   * Handles a request, now or in its turn. Only throws MalformedBytes, if the client violates the protocol.
+   * Starts a request, or queues it for the scheduler. Only throws MalformedBytes, for a protocol violation.
    *
-   * @param hasTurn Whether the scheduler is running the caller, so that the request must not wait again.
+   * @param hasTurn Whether the scheduler is already running this code, so that the request must not wait again.
    */
   request(frame: RequestFrame, hasTurn: boolean): void {
     const { registry, scheduler } = this.#scope;
@@ -197,7 +193,7 @@ export class Dispatcher {
     if (reason) this.#fail(requestId, reason);
   }
 
-  /** Ends the caller's items. */
+  /** Ends the stream of items that the caller sends. */
   endItems(requestId: number): void {
     this.#waiting.endWait(requestId);
     this.#requestStreams.end(requestId);
@@ -271,7 +267,8 @@ export class Dispatcher {
     this.#callCount += 1;
     this.#deadlines.note(call.deadlineMs);
     if (runsApplicationCode(registered)) {
-      // Users have quotas instead. Calls that wait for the quota of one user must not hold back other callers.
+      // Calls of users skip the service's `AwaitWindow`, because quotas limit them. Otherwise calls that wait
+      // for the quota of one user could fill the window, and hold back other callers.
       const hasWindow = !registered.bare.scheduling && !call.pass.account;
       this.#scope.scheduler.followMicrotasks(Promise.resolve(result), hasWindow ? frame.service : undefined);
     }
@@ -294,7 +291,7 @@ export class Dispatcher {
     checkBelowLimit('streams', this.#streams.size, this.#streamCount, maxStreams);
     const acceptsItems = method.kind !== 'stream';
     const bytes = frame.payload.length + (acceptsItems ? callerWindowBytes : 0);
-    // Clients must finish their items even after the response, so those streams still count.
+    // A client must end its stream of items even after the response. Until then, that stream counts too.
     if (acceptsItems) checkBelowLimit('streams of items', 0, this.#requestStreams.size, maxStreams);
     const nowMs = this.#scope.clock.monotonicMs();
     const call = this.#createContext(frame, registered, nowMs);
@@ -343,12 +340,13 @@ export class Dispatcher {
         whenWritable: () => this.#whenReady(call),
         isPending: () => this.#streams.get(requestId) === open,
       });
-    // The user of a backend or of another node has no connection here that an eviction could close.
+    // If memory runs out, the node evicts a user by closing its connections. A user who calls through a
+    // backend or another node has no connection here, so the eviction must end this stream instead.
     const holder = call.caller === this.#identified.caller ? undefined : call.pass.account?.holder;
     const removeClosable = holder?.addClosable(() => {
       if (this.#streams.get(requestId) === open) this.#fail(requestId, createEvictionError());
     });
-    // A request that has ended before its turn needs no further response.
+    // `#runInTurn` rejects if the request has ended while it waited. Such a request needs no further response.
     await (call.pass.isActing ? this.#runInTurn(requestId, call, run).catch(() => undefined) : run());
     removeClosable?.();
     open.scope?.end();
@@ -363,8 +361,8 @@ export class Dispatcher {
   }
 
   /**
-   * Starts the request of a backend's user in that user's turn, when its quota allows it. Meanwhile, the connection
-   * serves the others. Rejects if the request ends before that.
+   * Starts a request that a backend sends for a user, once the scheduler and that user's quota allow it.
+   * Meanwhile, the connection serves the other users. Rejects if the request ends before it starts.
    */
   async #runInTurn<Result>(
     requestId: number,
@@ -417,7 +415,7 @@ export class Dispatcher {
     try {
       this.#callHandler(registered, call, () => method.handle(frame.payload, call));
     } catch (thrown) {
-      // Refusals have their own log, with a rate limit.
+      // A denied permission is already logged by the access check, with a rate limit.
       if (hasCode(thrown, 'PermissionDenied')) return;
       const message = `the handler of ${fullName} failed: ${getErrorMessage(thrown)}`;
       this.#responses.logger.log('error', message, { err: thrown });
@@ -427,15 +425,14 @@ export class Dispatcher {
   }
 
   /**
-   * Interceptors have seen a forwarded call on the first node, and must not refuse the own calls of nodes.
+   * Skips the interceptors if the caller is a node. They have already seen a forwarded call on the first
+   * node, and they must not refuse the calls that nodes make themselves.
    */
   #selectMethod({ bare, method }: RegisteredMethod): Method {
     return this.#identified.caller?.node === undefined ? method : bare;
   }
 
-  /**
-   * Calls a handler with its context variables: the caller's metadata, and those set by the server's owner.
-   */
+  /** Calls a handler with its context variables: the caller's metadata, and those set by the server's owner. */
   #callHandler<Result>({ readsContext }: RegisteredMethod, call: IncomingCall, handle: () => Result): Result {
     if (!readsContext) return handle();
     const { handlerWrapper } = this.#scope;
@@ -445,8 +442,8 @@ export class Dispatcher {
   }
 
   /**
-   * Reserves room on the server and in the service. Returns a function that releases it. Throws if there is
-   * none. Both end the pass.
+   * Counts a request towards the limits of the server and the service, and returns a function that releases
+   * it. Throws if a limit is reached. The release and the throw both call `Pass.end`.
    */
   #acquire(
     { duration, serviceLimiter }: RegisteredMethod,
@@ -556,7 +553,6 @@ export class Dispatcher {
   }
 }
 
-/** The context of one request. */
 export class IncomingCall implements CallContext {
   readonly connection: ConnectionInfo;
   readonly metadata: Metadata;
@@ -611,8 +607,8 @@ export class IncomingCall implements CallContext {
 }
 
 /**
- * Carries the error of invalid arguments past the gate: after a `SchemaMismatch`, clients try another
- * contract.
+ * Wraps an error from decoding the arguments in `Pass.admit`, so that it is sent like the error of a handler.
+ * The client needs its code: after a `SchemaMismatch`, it tries another contract.
  */
 class InvalidCall extends Error {}
 
@@ -648,7 +644,7 @@ export class ConnectionLimiter {
     );
   }
 
-  /** Reserves room for bytes that have already arrived. */
+  /** Like {@link acquire}, for bytes that have already arrived. Returns false instead of throwing. */
   tryAcquire(bytes: number): boolean {
     if (!this.#limiter.tryAcquire(this.#client, bytes, this.#options)) return false;
     this.#holder?.add(REQUEST_BYTES + bytes);
@@ -686,7 +682,7 @@ function createWrongKindError(kind: string, actual: string, fullName: string): D
   return new DecoraftError('Unimplemented', `${fullName} is a ${actual} method, but was called as ${kind}`);
 }
 
-/** Ends the pass of a refused call. */
+/** Checks the caller's access to a method. If that or decoding the arguments throws, calls `Pass.end` first. */
 function admit(pass: Pass, { fullName, method, service }: RegisteredMethod, payload: Uint8Array): void {
   const readArguments = () => {
     countInput(payload.length, 1);

@@ -67,10 +67,7 @@ export type ServerInterceptor = (next: ServerHandler) => ServerHandler;
 export interface ServiceLimits {
   /** Concurrent unary calls and streams. More are refused with `Overloaded`. */
   readonly maxConcurrentCalls?: number | undefined;
-  /**
-   * Largest payload in bytes, including items of request streams. Larger ones are refused with
-   * `InvalidArgument`.
-   */
+  /** Largest payload in bytes, including items of request streams. Larger ones are refused with `InvalidArgument`. */
   readonly maxPayloadBytes?: number | undefined;
 }
 
@@ -120,7 +117,6 @@ export interface RegisteredMethod {
   readonly bare: Method;
   readonly service: string;
   readonly fullName: string;
-  /** Limits of the service, if it has any. */
   readonly serviceLimiter: ServiceLimiter | undefined;
   /** Whether the handler or an interceptor may read context variables. */
   readonly readsContext: boolean;
@@ -144,16 +140,13 @@ interface RegisteredService {
   readonly methods: ReadonlyMap<number, RegisteredMethod>;
 }
 
-/** The services of a server by ID. */
 export class ServiceRegistry {
   readonly #interceptors: readonly ServerInterceptor[];
   readonly #clock: Clock;
   readonly #services = new Map<number, RegisteredService>();
   /** Names of unregistered services by their former ID. */
   readonly #unregistered = new Map<number, string>();
-  /**
-   * Most requests have the same method as the one before. Half of all IDs are too large for a fast lookup.
-   */
+  /** Caches the last lookup: most requests repeat the method, and half of all IDs are too large for a fast Map key. */
   #last: { readonly service: number; readonly method: number; readonly found: RegisteredMethod } | undefined;
 
   /** @param interceptors Wrap the handlers of all services. */
@@ -197,7 +190,7 @@ export class ServiceRegistry {
       registered.methods = methods;
       this.#last = undefined;
     };
-    // With any interceptor, a call costs twice as much.
+    // The delay is an interceptor, and any interceptor doubles the cost of a call. So remove it once ready.
     ready?.then(removeDelay, () => undefined);
     this.#unregistered.delete(id);
   }
@@ -217,7 +210,7 @@ export class ServiceRegistry {
     }));
   }
 
-  /** Returns the measures of the methods that have been called, by `service/method`. */
+  /** Returns the durations and stream counts of the methods that have been called, by `service/method`. */
   measure(): { durations: Map<string, DurationHistogram>; streams: Map<string, StreamCounts> } {
     const measures = {
       durations: new Map<string, DurationHistogram>(),
@@ -375,7 +368,7 @@ async function callUnary(handler: ServerHandler, request: ServerRequest): Promis
   throw createWrongKindError(request, response);
 }
 
-/** Not a generator: its `return` would wait for the next item before it reached the handler's iterator. */
+/** Not a generator: a generator's `return` waits for the pending item, which would delay stopping the handler. */
 function callStream(handler: ServerHandler, request: ServerRequest): AsyncIterable<Uint8Array> {
   const open = async (): Promise<AsyncIterator<Uint8Array>> => {
     const response = await handler(request);
@@ -401,7 +394,7 @@ function composeInterceptors(
   innermost: ServerHandler,
 ): ServerHandler {
   const phases = new WeakMap<CallContext, 'waiting' | 'started' | 'refused'>();
-  /** False once an interceptor has replaced a context, by which the calls are recognised. */
+  /** False once an interceptor has replaced a context. `phases` then cannot show whether a method has started. */
   let isTraceable = true;
   const start: ServerHandler = async (request) => {
     const phase = phases.get(request.context);
@@ -446,13 +439,11 @@ function delayMethods(
   );
 }
 
-/** Throws `InvalidArgument` unless it is an array of functions. */
 function checkInterceptors(interceptors: unknown, owner: string): void {
   if (Array.isArray(interceptors) && interceptors.every((each) => typeof each === 'function')) return;
   throw new DecoraftError('InvalidArgument', `interceptors${owner} must be an array of functions`);
 }
 
-/** Enforces the limits of one service. */
 export class ServiceLimiter {
   readonly maxPayloadBytes: number;
   readonly #name: string;
@@ -463,10 +454,7 @@ export class ServiceLimiter {
   /** Moving average of the handlers' durations: the expected time until a running one finishes. */
   #meanMs = 0;
 
-  /**
-   * @throws DecoraftError `InvalidArgument` for an unknown limit, and unless each is a positive 31-bit
-   *   integer.
-   */
+  /** @throws DecoraftError `InvalidArgument` for an unknown limit, or one that is not a positive 31-bit integer. */
   constructor(name: string, limits: ServiceLimits, clock: Clock) {
     parseOptions(`limits of service '${name}'`, LIMITS, limits);
     this.#name = name;
@@ -505,7 +493,6 @@ export class ServiceLimiter {
     this.#meanMs += (tookMs - this.#meanMs) * WEIGHT;
   }
 
-  /** Returns an error if a payload of this size is too large. */
   checkPayload(bytes: number): DecoraftError | undefined {
     if (bytes <= this.maxPayloadBytes) return undefined;
     return new DecoraftError(
@@ -549,7 +536,7 @@ function indexMethods(
   return methods;
 }
 
-/** Also checks values that bypassed the type checker. */
+/** Returns the methods of a service. Checks its shape at run time, because a caller may bypass the type checker. */
 function getMethods(serviceName: string, service: unknown): Service['methods'] {
   assertSameCopy(service, `service '${serviceName}'`);
   const methods: unknown = typeof service === 'object' && service !== null && Reflect.get(service, 'methods');

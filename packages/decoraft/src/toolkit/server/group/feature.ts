@@ -6,7 +6,7 @@
  *
  * - Replicated state, with its own entries and its own section of snapshots: see `ReplicaFeature`.
  * - Services for operators: see `OperatorService`.
- * - Work of each node, such as checks, duties and figures: see {@link FeaturePart}.
+ * - Work of each node, such as checks, duties and metrics: see {@link FeaturePart}.
  */
 import type { Principal } from '../../base/index.js';
 import type { DashboardSource } from '../../dashboard/index.js';
@@ -32,7 +32,7 @@ export interface Feature {
   readonly state?: FeatureClass;
   /** @internal By name. A server has one instance of each for all its groups. */
   readonly services?: Readonly<Record<string, OperatorServiceClass>>;
-  /** @internal The machines whose calls its state handles itself, so that the option `roles` may name them. */
+  /** @internal The machines whose calls `state` handles itself. Listed so that the option `roles` may name them. */
   readonly machines?: ReadonlyMap<string, StateMachine>;
   /** @internal Called once for each group of a server, before its machines are registered. */
   readonly attach?: (group: GroupStatus) => FeaturePart | undefined;
@@ -50,10 +50,10 @@ export interface TestGroup {
   readonly apply: (proposal: Proposal, principal: Principal | undefined) => unknown;
 }
 
-/** Does for a `testMachine` what the feature does on a leader, on the time of the test. */
+/** Does for a `testMachine` the work that the feature does on a leader, using the clock of the test. */
 export interface LeaderWork {
   readonly nextDueMs: number;
-  /** Resolves when nothing is left to do until then. */
+  /** Resolves when no work is left before {@link nextDueMs}. */
   settle(): Promise<void>;
 }
 
@@ -61,7 +61,7 @@ export interface LeaderWork {
 export interface FeaturePart extends Duty, DashboardSource {
   /** Further methods of the group's own service, which other nodes call. Each must state its `access`. */
   readonly methods?: readonly Method[];
-  /** Adds its figures to those of the group. */
+  /** Adds the feature's metrics to the group's metrics. */
   measure?(out: Metrics): Promise<void> | void;
   /** Set if the feature copies the log to another place. A group has at most one. */
   readonly logCopy?: LogCopy;
@@ -74,10 +74,10 @@ export interface LogCopy {
   limitCompaction(through: number): Promise<number>;
 }
 
-/** Receives figures in the data model of Prometheus. */
+/** Receives metrics in the data model of Prometheus. */
 export interface Metrics {
   with(labels: Readonly<Record<string, string>>): Metrics;
-  /** Returns a name of the application as the caller may see it. */
+  /** Returns a name that the application has chosen, or a pseudonym if the reader of the metrics may not see it. */
   readonly mask: (name: string) => string;
   gauge(name: string, help: string, value: number | boolean | undefined): void;
   counter(name: string, help: string, value: number): void;

@@ -20,7 +20,7 @@ import { findZoneProblems } from './zone-problems.js';
 /** A replica is up to date if it reaches, within this time, the entry that its leader had when the check began. */
 const CATCH_UP_MS = 2_000;
 const FIRST_PAUSE_MS = 25;
-/** A voter with such a problem cannot stand in for another, even if it has all entries. */
+/** A voter with one of these problems does not count towards `failureTolerance`, even if it has all entries. */
 const NOT_SPARE: readonly ProblemCode[] = [
   'replica-diverged',
   'replica-lags',
@@ -41,7 +41,7 @@ export interface CheckedGroup {
   readonly name: string;
   /** The nodes to call first. The leader of the group then names its members. */
   readonly members: readonly GroupMember[];
-  /** Reports from another cluster do not count. */
+  /** The ID of the expected cluster. A report from another cluster counts as an error. */
   readonly cluster?: number | undefined;
   /** Set for a placed group: the nodes that should vote. Its other replicas are in transit, and are ignored. */
   readonly placedOn?: readonly string[];
@@ -100,7 +100,7 @@ class GroupCheck {
     const { clock } = this.#ports;
     await this.#read(this.#group.members);
     await this.#read(this.#members.filter(({ id }) => !this.#responses.has(id)));
-    // A busy follower is always a few entries behind, and an election takes a moment. Neither is a problem.
+    // Poll for a while before reporting: a busy follower always lags by a few entries, and elections take time.
     const deadlineMs = clock.monotonicMs() + CATCH_UP_MS;
     for (let pauseMs = FIRST_PAUSE_MS; this.#isUnsettled && clock.monotonicMs() < deadlineMs; pauseMs *= 2) {
       await sleep(clock, Math.min(pauseMs, deadlineMs - clock.monotonicMs()));
@@ -135,7 +135,7 @@ class GroupCheck {
       const { info } = report;
       const isOther = info && (info.id !== member.id || info.cluster !== (cluster ?? info.cluster));
       if (!isOther) return report;
-      // A node relays the calls of a placed group whose replica it does not run.
+      // Another node has responded. For a placed group, the called node relays calls if it runs no replica.
       return { error: placedOn ? 'its replica does not run' : `another node responds at ${member.address}` };
     } catch (thrown) {
       return { error: getErrorMessage(thrown) };
@@ -215,7 +215,7 @@ class GroupCheck {
     return info && leader ? [...this.#findLag(member, info, leader), ...this.#findMissingBackup(info)] : [];
   }
 
-  /** The uploads would stop whenever that node leads. */
+  /** Reports a node without the option `backup` if another node has it: uploads stop whenever the first one leads. */
   #findMissingBackup(info: GroupInfo): readonly Finding[] {
     const { id } = info;
     const isExpected = [...this.#responses.values()].some((response) => hasBackup(response.info));
@@ -235,7 +235,7 @@ class GroupCheck {
     return [{ code: 'replica-lags', message: addWaits(lag, info.waiting) }];
   }
 
-  /** A group that moves has enough voters all the time, although not yet the right ones. */
+  /** Only compares the number of voters: a group that moves to other nodes has enough, but not yet the planned ones. */
   #findMissingVotes(): readonly Problem[] {
     const { name: group, placedOn = [] } = this.#group;
     const voters = this.#members.map(({ id }) => id);

@@ -37,7 +37,7 @@ export function findStop({ failure, outOfService, ports }: CheckedReplica, isClo
   return { code, message: waits || (isClosed ? 'shutting down' : 'starting') };
 }
 
-/** Returns the problems that the info of a replica shows. Every version sends it, and every user may read it. */
+/** Returns the problems that a `GroupInfo` shows. Nodes of every version send that info, and every user may read it. */
 export function findInInfo(info: GroupInfo, group: string): readonly Finding[] {
   const { applications, dispute, divergence, hasFailingSnapshots, isSick, undecided } = info;
   const found: Finding[] = applications.flatMap(findBlockedDeployment);
@@ -50,7 +50,7 @@ export function findInInfo(info: GroupInfo, group: string): readonly Finding[] {
     const remedy = `Start all nodes, or choose a state with \`${formatAcceptCommand(group, dispute.index)} --keep NODE\`.`;
     found.push({ code: 'disputed-state', message: dispute.description, remedy });
   }
-  // The wait for the acknowledged state names the call, the progress of the copy and the last resort.
+  // `info.waiting` has the details: the call that diverged, the progress of copying a state, and the last resort.
   if (divergence?.isResolved === false)
     found.push({ code: 'replica-diverged', message: addWaits('its state differs', info.waiting) });
   if (isSick) found.push({ code: 'disk-slow', message: 'its disk is full or slow, so it avoids leadership' });
@@ -82,7 +82,7 @@ export function findInReplica(group: CheckedReplica, node: RaftNode): readonly F
     findMissingVote(group, node),
     findEarlierDivergence(group, node),
     findFaults(group, node),
-    // All replicas have the same state, and that of the leader is the newest.
+    // Only the leader reports problems of the replicated state: all replicas share them, and its state is the newest.
     node.isLeader ? findInState(group) : [],
   ].flat();
 }
@@ -91,7 +91,7 @@ function findStalledDisk({ isDiskFull }: CheckedReplica, { health }: RaftNode): 
   const code = 'disk-stalled';
   if (isDiskFull) return { code, message: 'its disk has no free space, so it stores nothing' };
   if (health.isSick && health.isLagging) return { code, message: health.problem! };
-  // If the disks of a majority hang, no node is sicker than the others, and reads still succeed.
+  // Also check the pending write: if the disks of a majority hang, no node counts as sick, and reads still succeed.
   return health.stalledMs < MAX_DELAY_MS ? [] : { code, message: describePendingWrite(health.stalledMs) };
 }
 
@@ -99,7 +99,10 @@ export function describePendingWrite(pendingMs: number): string {
   return `a write to the disk is pending for ${Math.round(pendingMs / 1_000)} s`;
 }
 
-/** A rolling restart stops the next voter when this node is ready. Permanent learners are not affected. */
+/**
+ * Reports a node that does not vote yet, because a rolling restart stops the next voter once this node is
+ * ready. Permanent learners are not reported.
+ */
 function findMissingVote({ isPlaced, isVoter }: CheckedReplica, node: RaftNode): Finding | [] {
   const member = node.members.get(node.id);
   // A placed group has no permanent learners.
@@ -118,7 +121,7 @@ function findEarlierDivergence({ meters }: CheckedReplica, { verification }: Raf
 function findFaults({ ports }: CheckedReplica, { containment, isLeader }: RaftNode): readonly Finding[] {
   const sinceMs = ports.clock.now() - RECENT_FAULT_MS;
   return containment.faults.latest
-    // Every replica has the faults in the log, so only the leader reports them.
+    // A fault with an index is in the log of every replica, so only the leader reports it.
     .filter(({ index, timeMs }) => timeMs > sinceMs && (isLeader || index === undefined))
     .map(({ method }) => ({
       code: 'call-exceeded-limit',

@@ -22,8 +22,8 @@ export interface ReplicaReport {
   readonly info: GroupInfo | undefined;
   readonly problems: readonly Problem[];
   /**
-   * The same for nodes that may fail together. Empty in a container that was given none. `undefined` in a simulation,
-   * and for a group other than `main`.
+   * Nodes that may fail together have the same zone. Empty in a container without a configured zone.
+   * `undefined` in a simulation, and for a group other than `main`.
    */
   readonly zone?: string | undefined;
 }
@@ -36,7 +36,7 @@ interface ReportingGroup extends DashboardGroup {
   findProblems(info: GroupInfo | undefined): readonly Problem[];
 }
 
-/** Adds the checks that cost too much for each probe. Takes up to 1 s, for dashboards. Calls no other node. */
+/** Includes the checks that cost too much for each readiness probe. Dashboards take up to 1 s. Calls no other node. */
 export async function createReport(group: ReportingGroup): Promise<ReplicaReport> {
   const ofMachines = group.servingNode?.isLeader ? await findDashboardProblems(group) : [];
   const ofProcess = group.group === DEFAULT_GROUP ? findLowDescriptors() : [];
@@ -62,8 +62,8 @@ export function createReportMethod(group: ReportingGroup): Method {
 }
 
 /**
- * Requests the report of another node. If the node refuses the caller, the report has only the problems
- * that the info shows, and says so. Throws like `callPeer`.
+ * Requests the report of another node. If that node denies permission, the report has only the problems that
+ * its `GroupInfo` shows, plus `node-unchecked`. Throws like `callPeer`.
  */
 export async function fetchReport(
   ports: PeerPorts,

@@ -48,7 +48,7 @@ export interface CreateRef {
 }
 
 export interface Ref extends CreateRef {
-  /** Like `ref`, but does not check the receiver's `roles` and `access`. Use it where your own code has decided. */
+  /** Like `ref`, but skips the receiver's `roles` and `access`. Use it where your own code has authorized the call. */
   readonly asSystem: CreateRef;
   /** Whether an entity has had a successful command, and was neither destroyed nor erased since. Checks no access. */
   exists<Type extends ClassOf<StateMachine>>(type: Type, ...address: EntityAddress<Type>): boolean;
@@ -102,7 +102,7 @@ export const ref: Ref = /* @__PURE__ */ Object.assign(/* @__PURE__ */ createRef(
   },
 });
 
-/** The target of all refs. Functions are not data, so no state and no result can contain a ref. */
+/** The proxy target of all refs. It is a function, which is not data, so no state or result can contain a ref. */
 const NOT_DATA = (): void => {};
 
 function createRef(isGuarded: boolean): CreateRef {
@@ -110,10 +110,10 @@ function createRef(isGuarded: boolean): CreateRef {
     const address = completeAddress(type, given);
     const [machine, key] = address;
     const get = (_target: object, name: string | symbol): unknown => {
-      // Otherwise a ref would pass for a promise.
+      // A ref must have no `then` method, or it would be taken for a promise.
       if (typeof name === 'symbol' || name === 'then') return undefined;
       const target = { machine, method: getFirstName(type, name), isGuarded };
-      // A key that is `undefined` by mistake must not select the indexes.
+      // Test the length, not the key: a key that is `undefined` by mistake must not select the indexes.
       if (address.length > 1) return (...args: unknown[]) => getCaller().call(target, key, args);
       const count = (prefix: unknown = []): number => getCaller().count(target, prefix);
       return Object.assign((range: unknown) => getCaller().list(target, range), { count });

@@ -5,7 +5,7 @@ import type { Topic } from './topic.js';
 
 /** An event of a command. */
 export interface NewEvent {
-  /** See `subscriptionKey`. */
+  /** Identifies the event and its parameters: see `subscriptionKey`. */
   readonly key: string;
   readonly value: Uint8Array;
 }
@@ -21,8 +21,8 @@ export interface EventSink {
    *
    * @param events `undefined` for a command that cannot be rolled back, before it runs: any event of the
    *   machine must fit then.
-   * @param isAccepted For a message or timer, which may exceed the limits: see `events.overdraft` of the semantics.
-   * @throws ShortageError That refuses the command, or makes it wait.
+   * @param isAccepted True for a message or timer. It may exceed the limits: see `events.overdraft` of the semantics.
+   * @throws ShortageError If the events do not fit. The command is then refused, or waits.
    */
   assertRoom(
     machine: RegisteredMachine,
@@ -30,22 +30,22 @@ export interface EventSink {
     events: readonly NewEvent[] | undefined,
     isAccepted: boolean,
   ): void;
-  /** Whether messages and timers must still wait for a queue that {@link assertRoom} has named. False for others. */
+  /** Whether messages and timers must still wait for a queue named by {@link assertRoom}. False for other queues. */
   isFull(queue: string): boolean;
   /** Receives every encoded event of a successful command. Must not throw. */
   publish(event: NewEvent, position: EventPosition, timeMs: number): readonly DeliveryNotice[];
-  /** Set if sessions can subscribe to the events that it has taken. */
+  /** Set if sessions can subscribe to the events that this sink has taken. */
   readonly topics?: SinkTopics;
 }
 
-/** Topics that a sink creates, fills, saves and removes. The core only adds and ends their subscriptions. */
+/** Topics that a sink creates, fills, saves and removes. `Subscriptions` only adds and ends their subscriptions. */
 export interface SinkTopics {
-  /** The system machine whose events select these topics. */
+  /** A subscription to an event of this system machine gets its topic from {@link select}. */
   readonly machine: MachineId;
   readonly all: readonly Topic[];
   /** Returns the topic for the parameters of a new subscription. Throws to refuse it. */
   select(parameters: readonly unknown[]): Topic;
   topic(key: string): Topic | undefined;
-  /** Returns the topics that take the events of a key, or of its prefix. */
+  /** Returns the topics that take an event. `key` is a `subscriptionKey`, or only its `eventPrefix`. */
   ofEvent(key: string): readonly Topic[];
 }

@@ -37,9 +37,7 @@ export interface LocalEventListener {
   take(key: string, position: EventPosition, value: Uint8Array): void;
   /** An event that only this listener wants could not be encoded. The command continues. */
   lost(machine: MachineId, operation: OperationId, thrown: unknown): void;
-  /**
-   * A restored snapshot replaced the entries after `after` up to `through`: their events are not reported.
-   */
+  /** A restored snapshot replaced the entries after `after` up to `through`: their events are not reported. */
   skipped(after: number, through: number): void;
 }
 
@@ -50,10 +48,7 @@ export interface EndedSubscription {
   readonly error: DecoraftError;
 }
 
-/**
- * All subscriptions as data: topics in order of their first subscriptions, and in each topic the
- * subscriptions by ID.
- */
+/** All subscriptions as data. Topics are ordered by their first subscriptions, and their subscriptions by ID. */
 export interface SubscriptionsSnapshot {
   readonly topics: readonly TopicSnapshot[];
   readonly ended: readonly EndedSubscription[];
@@ -85,7 +80,7 @@ export class Subscriptions {
   /** The number of subscriptions to an event, across all parameters. */
   readonly #countByEvent = new Map<string, number>();
   readonly #bySession = new Map<SessionId, Set<SubscriptionId>>();
-  /** The weight that large parameters add to a session. */
+  /** A subscription with large parameters counts as several (see `getWeight`). This has the surplus of each session. */
   readonly #extraWeights = new Map<SessionId, number>();
   readonly #ended = new Map<SubscriptionId, EndedSubscription>();
   #localListener: LocalEventListener | undefined;
@@ -104,7 +99,7 @@ export class Subscriptions {
   ): readonly DeliveryNotice[] {
     const sink = this.#sinks.find(({ topics }) => topics?.machine === machine);
     const key = sink?.topics?.select(parameters).key ?? subscriptionKey(machine, operation, parameters);
-    // The topic of a sink may have events already.
+    // The topic of a sink may already hold events for the new subscription. Their delivery must then start.
     return this.add(id, origin.session, key).pendingCount > 0 ? [{ kind: 'events', key }] : NO_NOTICES;
   }
 
@@ -142,7 +137,7 @@ export class Subscriptions {
     return this.#ended.values();
   }
 
-  /** Returns all subscriptions as data. Equal states give equal results, whatever has been trimmed. */
+  /** Returns all subscriptions as data. Equal states give equal results, whether or not their topics were trimmed. */
   snapshot(): SubscriptionsSnapshot {
     return { topics: this.#listTopics().map(toSnapshot), ended: [...this.#ended.values()] };
   }
@@ -162,7 +157,7 @@ export class Subscriptions {
     const subscriptions = topics
       .flatMap((snapshot) => [...this.#restoreTopic(snapshot)])
       .concat(this.#listSinkSubscriptions(({ all }) => all));
-    // By ID, including ended ones: `removeSession` removes them in this order, in parts.
+    // Fill `#bySession` in order of IDs, with the ended ones: `removeSession` removes a few at a time in that order.
     const all = [...subscriptions, ...ended].toSorted((left, right) => left.id - right.id);
     for (const { id, session } of all) this.#own(session, id);
     for (const one of subscriptions.toSorted((left, right) => left.id - right.id)) this.#insert(one);
@@ -170,8 +165,8 @@ export class Subscriptions {
   }
 
   /**
-   * Removes the topics whose keys are selected, with their subscriptions, and returns them. Also returns the
-   * ended subscriptions, whose clients may ask the new owner for the reason.
+   * Removes and returns the selected topics with their subscriptions, when a split moves them to another
+   * group. Also returns the ended subscriptions, whose clients may request the reason from that group.
    */
   extract(
     isSelected: (key: string) => boolean,
@@ -180,7 +175,7 @@ export class Subscriptions {
       .filter(({ key }) => isSelected(key))
       .map(toSnapshot);
     const all = topics.flatMap(({ subscriptions }) => subscriptions);
-    // Builds may word an error differently, and the result becomes part of the state.
+    // Use a fixed message: the result becomes replicated state, and builds may word the original error differently.
     const ended = Array.from(this.#ended.values(), (one) => ({
       ...one,
       error: new DecoraftError(one.error.code, `subscription ${one.id} has ended; subscribe again`),
@@ -195,7 +190,6 @@ export class Subscriptions {
     return [...topics];
   }
 
-  /** The number of active subscriptions. */
   get size(): number {
     return this.#byId.size;
   }
@@ -228,7 +222,7 @@ export class Subscriptions {
     }
   }
 
-  /** Returns as how many subscriptions those of a session count, including ended ones that are kept. */
+  /** Counts a session's subscriptions, including kept ended ones. One with large parameters counts as several. */
   getWeight(session: SessionId): number {
     return (this.#bySession.get(session)?.size ?? 0) + (this.#extraWeights.get(session) ?? 0);
   }
@@ -313,9 +307,10 @@ export class Subscriptions {
   }
 
   /**
-   * Ends the subscriptions whose clients would not understand the events of the table that follows `before`.
+   * Ends the subscriptions whose clients cannot read the events of a machine's new release.
    *
-   * @param rules Those of the new release. From version 3 on, subscriptions also end if no event can match them.
+   * @param before The operations of the previous release.
+   * @param rules The version of the new release's rules. From 3 on, subscriptions also end if no event can match them.
    */
   endMismatched(before: ActivatedOperations, rules: number): readonly DeliveryNotice[] {
     const { machine } = before.activated;

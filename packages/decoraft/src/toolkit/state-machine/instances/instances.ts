@@ -10,7 +10,7 @@ import type { RegisteredMachine } from '../machines/registration.js';
 import type { TimerStore } from '../timers/timers.js';
 import type { Usage } from '../entry/shortage.js';
 
-/** An entity that is read without a change of the cache. */
+/** Gives access to an entity without changing the cache of entities. */
 export interface Visit {
   readonly exists: boolean;
   /** @throws DecoraftError `Internal` if the code of the class cannot wake the entity. */
@@ -21,13 +21,13 @@ export interface Visit {
 export interface RangeReader {
   /** @throws DecoraftError `InvalidArgument` */
   create(selection: RangeSelection): EntityRange;
-  /** Returns the ID that an index has in the active release, if that has the index. */
+  /** Returns the ID of an index in the active release; `undefined` if that release lacks the index. */
   findIndexId(operation: number): string | undefined;
   /** Returns the entities after the cursor. Returns fewer than `limit` only at the end of the range. */
   list(range: EntityRange, limit: number): readonly { readonly key: string; readonly position: RowKey }[];
   /** Returns the position of the last entity that this group has at or before the cursor; empty if there is none. */
   findLastPosition(range: EntityRange): RowKey;
-  /** Marks a listed entity, and removes its marks of finished ranges. Returns false if the range must skip it. */
+  /** Marks an entity as reached by `range`, and drops its marks of finished ranges. False if `range` must skip it. */
   reach(key: string, range: EntityRange, isUnfinished: (range: number) => boolean): boolean;
   /** Whether an entity that was reached still exists, and is still in the range. */
   contains(key: string, range: EntityRange): boolean;
@@ -39,13 +39,13 @@ export interface RangeReader {
 export interface InstanceKeys {
   readonly count: number;
   readonly ranges: RangeReader;
-  /** @throws DecoraftError `InvalidArgument` for an invalid key; like `Ownership.assertHolds`. */
+  /** @throws DecoraftError `InvalidArgument` for an invalid key. Also throws like `Ownership.assertHolds`. */
   exists(key: unknown): boolean;
   /** The key must be valid. */
   visit(key: string): Visit;
   /** Returns a copy of an instance, whose changes have no effect. */
   copy(key: string): RegisteredMachine;
-  /** See `LIST_KEYS`. */
+  /** Returns the first keys that start with `prefix` and follow `after`: see `LIST_KEYS`. */
   readonly listKeys: (prefix: string, after: string) => readonly string[];
   /** Returns the estimated size of an instance's state. */
   readonly getBytes: (key: string) => number;
@@ -70,7 +70,7 @@ export interface Instances {
   /**
    * Calls `release` for the instances that may hold items of an ended session, about `limit` items in all.
    *
-   * @returns Whether any instance holds more. So does `release`.
+   * @returns Whether any instance holds more items. `release` returns the same for its instance.
    */
   endSession(
     ended: Session,
@@ -90,7 +90,7 @@ export interface Instances {
   /** Called when the whole replica is restored. */
   restored?(): void;
 
-  /** Called before the machine changes its table, and perhaps its class. Must not throw. */
+  /** Called before the machine switches to other operations, and perhaps to another class. Must not throw. */
   beforeSwitch(isOtherClass: boolean): void;
   /** Removes up to `limit` instances of earlier classes from the heap, and returns their number. */
   evictReplaced?(limit: number): number;

@@ -33,7 +33,7 @@ export function readInstance<Result>(
   { cache, isUnlogged }: Pick<ReadOnlyOptions, 'cache' | 'isUnlogged'> = {},
 ): Result {
   const { instance, isTransactional } = machine;
-  // A machine without rollback has only code of Decoraft.
+  // A machine without rollback only runs Decoraft's own code, which is trusted not to write. It needs no views.
   if (!isTransactional) return read(instance, WITHOUT_VIEWS);
   return runReadOnly({ where, observer: observer?.objects, cache, isUnlogged, machine }, (run) => {
     const view = new InstanceView(instance, run, observer);
@@ -48,7 +48,7 @@ export function readInstance<Result>(
   });
 }
 
-/** The traps of `this`. Its methods and getters receive the proxy too. */
+/** The traps of the proxy that the code receives as `this`. Methods and getters of the instance run on it too. */
 class InstanceView implements ProxyHandler<object> {
   readonly instance: StateMachine;
   readonly run: ReadOnlyRun;
@@ -64,7 +64,7 @@ class InstanceView implements ProxyHandler<object> {
   get(_target: object, name: string | symbol, receiver: unknown): unknown {
     const { instance, run } = this;
     if (!Object.hasOwn(instance, name)) {
-      // A command may add the field.
+      // Report the read of a missing field too, because a later command may add that field.
       if (!(name in instance)) this.observer?.readField(name);
       return Reflect.get(instance, name, receiver);
     }
@@ -144,7 +144,7 @@ function withConstructedProxy<Result>(
   read: (self: StateMachine) => Result,
 ): Result {
   const { handler, proxy } = constructedProxies.get(machine.instance) ?? constructProxy(machine);
-  // With `ref`, a query can reach its own entity again.
+  // Restore the outer run's view afterwards: through `ref`, a query can reach its own entity again.
   const outer = { ...handler };
   Object.assign(handler, view);
   try {

@@ -5,8 +5,8 @@
  * of access. The result of a part is remembered in a *memo*, for all queries, until something changes that the part
  * has read. This follows Salsa, and the verifying traces of "Build Systems à la Carte" (Mokhov et al., 2018, §4.2.2).
  *
- * A check that admits its caller does not make a result personal. The memo lists the check, and serves each other
- * caller who passes it too. Only a refusal, or reading the principal, makes a memo personal.
+ * Callers share a memo even if it has needed an access check: the memo lists the check, and serves every caller
+ * who passes it too. Only a refusal, or reading the principal, restricts a memo to one caller.
  *
  * All of this is local to one node. Commands never use a memo, because replicas remember different things.
  *
@@ -44,9 +44,9 @@ export interface WatchedResult {
   readonly isShared?: boolean;
 }
 
-/** A query of a client, or the access rule that admits it. */
+/** The top of a tree of parts: a client's query, or the access rule that admits it. */
 export interface LiveRoot {
-  /** Names it for operators. */
+  /** The name of the method, for operators. */
   readonly where: string;
   readonly part: Part;
   readonly principal: Principal | undefined;
@@ -66,7 +66,7 @@ export interface LiveMethod {
 
 /** One live query of one client. */
 class Viewer implements Dependent {
-  /** These two belong to the last root, which is the query itself. */
+  /** `where` and `result` describe the last root that was resolved: the query itself, after its access rule. */
   where = '';
   result: Memo | undefined;
   memos: Memo[] = [];
@@ -91,7 +91,7 @@ export class LiveResults {
   run: LiveRun | undefined;
   readonly #group: LiveGroup;
   readonly #table: MemoTable;
-  /** By their listeners. */
+  /** The viewers, by their `onChange` callbacks. */
   readonly #viewers = new Map<() => void, Viewer>();
   readonly #faults = new FaultPauses();
   readonly #clockReaders = new Set<Viewer>();
@@ -109,13 +109,14 @@ export class LiveResults {
     return this.#update !== undefined;
   }
 
-  /** Calls `onChange` once, when any result may have changed that `query` has taken from {@link resolve}. */
+  /** Runs `query`. Calls `onChange` once, when a result that `query` got from {@link resolve} may have changed. */
   watch(onChange: () => void, query: () => Outcome): WatchedResult {
     const group = this.#group;
     const viewer = this.#viewers.get(onChange) ?? new Viewer(onChange);
     const replaced = viewer.memos;
     this.#viewers.set(onChange, viewer);
-    // No caller may see an entry that is later than the time at which a rule has admitted her.
+    // Access rules read this time, so it must not precede the last entry. Otherwise a caller could see
+    // entries from after the time at which a rule has admitted her.
     if (this.#timeMs < group.time || this.#clockReaders.size === 0) this.#timeMs = group.readClock();
     this.#clockReaders.delete(viewer);
     viewer.memos = [];
@@ -142,8 +143,8 @@ export class LiveResults {
   /**
    * Returns or throws the result of a root. Only works during {@link watch}.
    *
-   * A remembered part skips the limits of nested calls. If a plain query could have reached one of them, the root runs
-   * once more without remembered parts, and so has exactly the result of that query.
+   * Parts that come from memos do not count towards the limits of nested calls. If the same query without memos
+   * could reach a limit, the root runs once more without them, and so has exactly the result of a plain query.
    */
   resolve(given: LiveRoot): unknown {
     const root = { ...given, part: this.#table.findPart(given.part) ?? given.part };
@@ -165,7 +166,7 @@ export class LiveResults {
         this.run = new LiveRun({ codec, table: this.#table, viewpoint, maxDepth, sharesParts });
         return this.run.resolve(root.part, runner);
       });
-      // A part may have caught an error of the disk.
+      // Throw if a read from the disk has failed, even if the code of a part has caught that error.
       rows.assertReadable();
       return resolved;
     } catch (thrown) {
@@ -179,7 +180,7 @@ export class LiveResults {
     }
   }
 
-  /** Makes the viewer depend on a result. Returns false instead if its parts together may exceed a limit. */
+  /** Makes the viewer depend on a result. Returns false instead if its parts may exceed the limits of nested calls. */
   #follow({ memos }: Resolved): boolean {
     const { replaced, viewer } = this.#update!;
     const { maxDepth, maxRead } = this.#group.semantics.nestedCalls;
@@ -224,7 +225,7 @@ export class LiveResults {
       const method = byMethod.get(where) ?? { viewers: 0, results: new Set() };
       byMethod.set(where, method);
       method.viewers += 1;
-      // A viewer that still waits for its turn has an earlier memo of the same part.
+      // Count shared results by part, not by memo: a viewer that has not run again yet holds an older memo.
       method.results.add(result?.isShared ? result.part : result);
     }
     return [...byMethod].map(([where, { results, viewers }]) => ({ where, viewers, results: results.size }));
@@ -238,7 +239,7 @@ export class LiveResults {
   /** If a live query is running, returns the receiver of its reads of an instance. */
   observe({ hasKeys, id, instance, key }: RegisteredMachine): InstanceObserver | undefined {
     if (key !== undefined) return this.run?.findReads(id)?.observeEntity(key);
-    // The template of a class of entities never changes.
+    // Without a key, an instance of an entity class is its template. That never changes, so it needs no observer.
     return hasKeys ? undefined : this.run?.findReads(id)?.observeMachine(instance);
   }
 

@@ -2,8 +2,9 @@
  * Removes the undeclared properties from all that leaves a machine: results, events and the values of indexes. The
  * compiler accepts a `User` as an `Omit<User, 'passwordHash'>`, so the type alone would not keep the hash on the node.
  *
- * Results and events enter the digest of calls, and the state of other machines. So a release with rules before
- * version 3 keeps all properties, and the types are always those of the running release.
+ * Trimming must be equal on every replica and in every replay, because results and events enter the digest of calls
+ * and the state of other machines. So it always uses the types of the running release, and a release with rules
+ * before version 3 keeps all properties.
  */
 import { type DropOptions, dropUndeclared, type Operation, type Schema } from '../../protocol/index.js';
 import { getRules } from '../realm/realm.js';
@@ -19,13 +20,13 @@ export function trimOutput(machine: RegisteredMachine, schema: Schema, value: un
   return trimsOutput(machine) ? dropUndeclared(schema, machine.types, value, PLAIN) : value;
 }
 
-/** Like {@link trimOutput}, for a value of a running command. The copy spares the encoder the proxies of the undo log. */
+/** Like {@link trimOutput}, within a command. Always copies, because the undo log's proxies are slow to encode. */
 export function trimCommandOutput(machine: RegisteredMachine, schema: Schema, value: unknown): unknown {
   if (typeof value !== 'object' || !trimsOutput(machine)) return value;
   return dropUndeclared(schema, machine.types, value, WITH_PROXIES);
 }
 
-/** Trims the parameters that a command passes to an event, without the key of the entity. */
+/** Trims the parameters that a command passes to an event. `values` does not include the key of the entity. */
 export function trimEventParameters(
   machine: RegisteredMachine,
   { parameters, rest }: Operation,

@@ -9,12 +9,12 @@
  * | `UndoLog`     | is hashed                        | is recorded       |
  * | `ReadOnlyRun` | is reported to its live query    | fails the call    |
  *
- * Creating a proxy costs several times as much as using it. So a call that has reached many objects leaves its proxies
- * to the next call of that instance: see `proxy-cache.ts`. No call can notice that. A proxy only knows its object, because
- * each call that reaches it overwrites all else. And the user's code can keep no proxy to compare it with a later one,
- * unless it breaks the rule for libraries that stay loaded.
+ * Creating a proxy costs several times as much as using it. So a call that has reached many objects leaves its
+ * proxies to the next call of that instance: see `proxy-cache.ts`. No call can notice the reuse. Each call that
+ * reaches a proxy resets all of its state except its object. And the user's code cannot keep a proxy to compare
+ * it with a later one, unless it breaks the rule for libraries that stay loaded.
  *
- * The proxies serve one call at a time. A query within a command has its own, which wrap those of the command.
+ * The proxies serve one call at a time. A query within a command has its own proxies, which wrap the command's.
  */
 import { getDataKind } from '../../../base/index.js';
 import { copyContent } from '../content-copy.js';
@@ -27,18 +27,18 @@ import { ObjectHandler } from './objects.js';
 export class Proxies implements Lender {
   /** Counts the calls. A handler with another number has not been reached by the running call. */
   callNumber = 0;
-  /** The bytes that commands have stored while these proxies existed. */
+  /** The bytes that commands have stored while these proxies existed. Above a limit, the cache drops them. */
   storedBytes = 0;
   #call: Call | undefined;
   #lateUse: LateUse | undefined;
-  /** By their sources. */
+  /** The handlers of the proxies, by the objects that they wrap. */
   readonly #handlers = new Map<object, Handler>();
 
   get size(): number {
     return this.#handlers.size;
   }
 
-  /** Also stays true if a time limit has ended the call. */
+  /** Whether a call is using the proxies. Stays true if a time limit has ended that call before {@link endCall}. */
   get isLent(): boolean {
     return this.#call !== undefined;
   }
@@ -66,7 +66,7 @@ export class Proxies implements Lender {
     return this.#handlers.get(source);
   }
 
-  /** Like {@link find}, for a part of another object. Searching a large Map for each element would dominate a loop. */
+  /** Like {@link find}, for a value in `holder`. An array caches its handlers: Map lookups would dominate a loop. */
   findPart(source: object, holder: Handler | undefined, key: unknown): Handler | undefined {
     if (typeof key !== 'number' || !(holder instanceof ArrayHandler)) return this.find(source);
     const { elements } = holder;
@@ -75,8 +75,9 @@ export class Proxies implements Lender {
   }
 
   /**
-   * Creates a proxy that later calls can use too. Returns `undefined` for a date, binary data or a secret, and for a
-   * frozen or sealed object: its stand-in would keep the dates and the binary data of one call.
+   * Creates a proxy that later calls can use too. Returns `undefined` for a date, binary data or a secret.
+   * Also does so for a frozen or sealed object: its proxy targets a locked copy (see `ObjectHandler`), which
+   * would keep the dates and the binary data of one call.
    */
   add(source: object): Handler | undefined {
     const kind = getDataKind(source);
@@ -88,7 +89,7 @@ export class Proxies implements Lender {
     return handler;
   }
 
-  /** Creates the proxy of an object or array, which only its caller remembers. */
+  /** Creates the proxy of an object or array without registering it, so {@link find} does not return it. */
   create(source: object): Handler {
     return Array.isArray(source) ? new ArrayHandler(this, source) : new ObjectHandler(this, source);
   }

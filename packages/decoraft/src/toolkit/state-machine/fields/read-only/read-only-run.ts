@@ -18,7 +18,7 @@
  *
  * Code without effects can be repeated. {@link runReadOnly} does that in two rare cases:
  *
- * - Generic code, such as `isDeepStrictEqual`, needs a real Map or Set. In the next run, its view is a copy too.
+ * - Generic code, such as `isDeepStrictEqual`, needs a real Map or Set. The next run gets a copy, not a proxy.
  * - The code has changed a copy. The call fails anyway, and one more run finds the line of that write.
  */
 import { DecoraftError, getBytes, getDataKind, rethrowFault } from '../../../base/index.js';
@@ -43,10 +43,13 @@ export interface ReadOnlyOptions {
   /** Names the code in errors, such as `threads.preview`. */
   readonly where: string;
   readonly observer?: ReadObserver | undefined;
-  /** Keeps the proxies of {@link machine}. Must be missing while a command may be changing that. */
+  /** Keeps the proxies of {@link machine} between runs. Must be unset while a command may be changing that machine. */
   readonly cache?: ProxyCache | undefined;
   readonly machine?: ProxiedInstance;
-  /** Whether no replicated outcome depends on the run. Logs rely on the views of frozen objects, and their errors. */
+  /**
+   * Whether no replicated outcome depends on the run. Only then do deeply frozen objects get no views,
+   * because the outcomes in the log depend on those views and on their errors.
+   */
   readonly isUnlogged?: boolean | undefined;
 }
 
@@ -58,10 +61,10 @@ export class WriteRefused extends DecoraftError {
   }
 }
 
-/** The lines of refused writes. They differ between builds, so no replicated outcome may contain them. */
+/** The source lines of refused writes. They differ between builds, so no replicated outcome may contain them. */
 const lines = new WeakMap<Error, string | undefined>();
 
-/** If an error is due to a refused write of a release, returns its place, such as `src/thread.machine.ts:8`. */
+/** If a refused write in a release's code has caused an error, returns its place, such as `src/thread.machine.ts:8`. */
 export function findLineOfWrite(thrown: unknown): string | undefined {
   const bug = findBug(thrown);
   return bug && lines.get(bug);
@@ -94,7 +97,7 @@ type Ending<Value> =
 interface RunOptions {
   /** The Maps and Sets whose views are copies. */
   readonly copied: Pick<Set<object>, 'has'>;
-  /** The object whose copy an earlier run has changed. */
+  /** The object whose copy an earlier run has changed. This run only looks for the line of that write. */
   readonly traced?: object;
 }
 
@@ -109,26 +112,26 @@ interface ViewSource {
 /** One run of code that may only read, with its views. */
 export class ReadOnlyRun implements Call {
   readonly log = undefined;
-  /** Set if this run does not count, because native code has received the proxy of a Map or Set. */
+  /** Set if the code must run again with these options, because native code has received the proxy of a Map or Set. */
   nextRun: RunOptions | undefined;
-  /** The table that the code has used last. Its rows are frozen, and need no views. */
+  /** The table that the code has used last. Its rows are frozen and have no views, so this names it after a write. */
   lastTable: string | undefined;
   /** The error of the first write. */
   refusal: Error | undefined;
   readonly #options: RunOptions;
   readonly #reading: ReadOnlyOptions;
   readonly #observer: ReadObserver | undefined;
-  /** Borrowed on first use: many queries only read numbers, strings and rows. */
+  /** Taken from the cache or created on first use: many queries only read numbers, strings and rows. */
   #proxies: Proxies | undefined;
-  /** The views that {@link #proxies} lacks, by their objects. */
+  /** The views that only this run uses, by their objects: copies, and the proxies of frozen or sealed objects. */
   #views: Map<object, object> | undefined;
-  /** The arguments of {@link demandOriginal}. */
+  /** The Maps and Sets that native code has needed without a proxy: see {@link demandOriginal}. */
   #demanded: Set<object> | undefined;
   /** The origins of the views that are copies. */
   #copies: Map<object, ViewSource> | undefined;
-  /** Names the line that has read the traced object. Native code may write where no proxy sees it. */
+  /** A fallback error with the line that has read the traced object, because native code may write without a trap. */
   #refusalOfTraced: Error | undefined;
-  /** The place of the last object that the code has received without a view. */
+  /** The name, such as `this.posts`, of the last frozen object that the code has received without a view. */
   #frozenPlace: unknown;
 
   constructor(reading: ReadOnlyOptions, options: RunOptions) {
@@ -137,7 +140,7 @@ export class ReadOnlyRun implements Call {
     this.#options = options;
   }
 
-  /** Only throws after a fault. */
+  /** Returns the result or the error of `read`. Only throws after a fault: a lack of time, memory or stack. */
   perform<Value>(read: (run: ReadOnlyRun) => Value): Ending<Value> {
     try {
       return { kind: 'returned', value: read(this) };
@@ -189,14 +192,14 @@ export class ReadOnlyRun implements Call {
     return this.refuse(`${action} ${String(holder.key)}`);
   }
 
-  /** The second run only copies what the first has demanded. If that is not enough, a third copies all that it reaches. */
+  /** Requests a second run with copies of the demanded collections. If it demands more, a third run copies them all. */
   demandOriginal(collection: Collection): void {
     this.#demanded ??= new Set();
     this.#demanded.add(collection);
     this.nextRun = this.#options === PROXIED_COLLECTIONS ? { copied: this.#demanded } : COPIED_COLLECTIONS;
   }
 
-  /** Fails the run. @param action Continues "only a command may". */
+  /** Fails the run. @param action Completes the message "only a command may …". */
   refuse(action: string, remedy?: string): never {
     const refusal = createRefusal(action, remedy);
     this.refusal ??= refusal;
@@ -204,8 +207,8 @@ export class ReadOnlyRun implements Call {
   }
 
   /**
-   * Replaces the proxies in a result by their objects, which encode ten times as fast. The user's code must never receive
-   * what this returns. Runs the getters of the result.
+   * Replaces the proxies in a result by their objects, which encode ten times as fast. The user's code must
+   * never receive the returned value. Runs the getters of the result.
    */
   unwrapResult<Result>(result: Result): Result {
     if (!this.#proxies) return result;
@@ -272,7 +275,7 @@ export class ReadOnlyRun implements Call {
     const view = copy
       ? this.#addCopy(copy, { source, place })
       : this.#reach(this.#proxies!.create(source), place);
-    // First, because a collection may contain itself.
+    // Register the view before filling it, because a collection may contain itself.
     views.set(source, view);
     if (isCollection)
       for (const [key, value] of (source as Collection).entries())
