@@ -110,7 +110,7 @@ const OF_REPLICA: readonly ProblemCode[] = [
   'call-exceeded-limit',
 ];
 
-/** These fail `/readyz` of their node: another node serves clients better, or a vote is missing. */
+/** The problems that fail `/readyz` on their node: another node serves clients better, or a vote is missing. */
 const UNREADY: readonly ProblemCode[] = [
   'replica-down',
   'replica-diverged',
@@ -120,7 +120,7 @@ const UNREADY: readonly ProblemCode[] = [
   'not-serving',
 ];
 
-/** The problems that a cause explains on its node, or on its replica if it has a group. */
+/** By cause: the problems that follow from it on the same node, or on the same replica if it names a group. */
 const EFFECTS: Partial<Record<ProblemCode, readonly ProblemCode[]>> = {
   'node-down': [...OF_NODE, ...OF_REPLICA].filter((code) => code !== 'node-down'),
   'replica-down': ['vote-missing'],
@@ -167,7 +167,7 @@ export function isOfGroup({ code }: Finding): boolean {
   return !OF_NODE.includes(code) && !OF_REPLICA.includes(code);
 }
 
-/** Completes a finding about a replica. Only the part of `place` that has such a problem is kept. */
+/** Adds the level, remedy and place. Omits the group for a problem of a node, and the node for one of a group. */
 export function toProblem(
   finding: Finding,
   place: { readonly group: string; readonly node?: string },
@@ -214,7 +214,7 @@ export function mergeProblems(problems: readonly Problem[]): readonly Problem[] 
 
 const toKey = (...parts: readonly (string | undefined)[]): string => JSON.stringify(parts);
 
-/** Leaves one problem for one cause: a stalled disk, for example, also makes every replica on it lag. */
+/** Omits the problems that another one explains: a stalled disk, for example, makes its replicas lag. */
 export function omitEffects(problems: readonly Problem[]): readonly Problem[] {
   const explained = new Set(
     problems.flatMap(({ code, group, node }) =>
@@ -227,7 +227,7 @@ export function omitEffects(problems: readonly Problem[]): readonly Problem[] {
   );
 }
 
-/** As in `group main, node b`. */
+/** Returns a text such as `group main, node b`. */
 export function describePlace({ group, node }: Problem): string {
   return [group && `group ${group}`, node && `node ${node}`].filter(Boolean).join(', ');
 }

@@ -37,7 +37,6 @@ export function isConsistency(value: unknown): value is Consistency {
   return CONSISTENCIES.some((level) => level === value);
 }
 
-/** Returns the stronger one of two levels. */
 export function getStrongerConsistency(one: Consistency, other: Consistency): Consistency {
   return CONSISTENCIES.indexOf(one) >= CONSISTENCIES.indexOf(other) ? one : other;
 }
@@ -54,7 +53,7 @@ export interface Freshness {
 /** A batch of queries that need the same freshness. */
 export interface QueryRequest extends Freshness {
   readonly calls: readonly Call[];
-  /** Whether an earlier attempt has failed. One of the queries may have ended the process of another node. */
+  /** Whether an earlier attempt has failed. If so, one of the queries may have crashed another node. */
   readonly isRetry?: boolean;
 }
 

@@ -13,8 +13,9 @@ export type Outcome =
       readonly kind: 'value';
       readonly value: Uint8Array;
       /**
-       * Set if a command has sent ranges to other parts of a split group. Includes the slots of all their entities. The
-       * client must not return the value until the ranges have arrived: see `client/range-wait.ts`.
+       * Set if a command has used `sendEach` on key ranges in other parts of a split group. Covers the slots
+       * of all entities in these ranges. The client holds the value until those parts have received the
+       * messages: see `client/range-wait.ts`.
        */
       readonly rangeSlots?: SlotRange;
     }
@@ -29,16 +30,13 @@ export type Outcome =
 
 /** Reply to one command, query or other proposal. */
 export interface Reply {
-  /**
-   * Log index of the entry; {@link NOT_LOGGED} if the leader refused the call. For a query, the last applied
-   * index.
-   */
+  /** The entry's index, or {@link NOT_LOGGED} if the leader refused it. For a query, the last applied index. */
   readonly index: number;
   readonly term: number;
   readonly outcome: Outcome;
 }
 
-/** The index in the reply to a call that the leader refused. */
+/** The value of `Reply.index` for a call that the leader refused. */
 export const NOT_LOGGED = 0;
 
 /** Response to a proposal or to a batch of queries. */
@@ -47,10 +45,7 @@ export interface BatchResponse {
   readonly cluster: number;
   /** Where to send the next proposal, if the server knows the leader. */
   readonly leaderAddress: string | undefined;
-  /**
-   * One reply per call, in order. If the results are large, only the first ones: the client repeats the other
-   * calls.
-   */
+  /** One reply per call, in order. Large results may cut the list short; the client repeats the other calls. */
   readonly replies: readonly Reply[];
 }
 
@@ -83,7 +78,7 @@ export function encodeResponse(
       writer.u8(rangeSlots ? VALUE_WITH_SLOTS : 0).bytes(value);
       if (rangeSlots) writeSlots(writer, rangeSlots);
     } else {
-      // A stack only takes the room that the replies have left.
+      // Include the stack only if it fits into the bytes that the replies have left free.
       const { code, data, message, stack } = outcome;
       if (stack !== undefined) bytes += 4 + 3 * stack.length;
       const hasStack = stack !== undefined && bytes <= maxResultBytes;
@@ -104,10 +99,7 @@ export function countOutcomeBytes(outcome: Outcome): number {
   return 8 + outcome.code.length + 3 * outcome.message.length + outcome.data.length;
 }
 
-/**
- * Replaces a result above `maxBytes` by `ResultTooLarge`. Truncates the message of such an error and drops
- * its data.
- */
+/** Above `maxBytes`, a value becomes `ResultTooLarge`, and an error loses its data and the end of its message. */
 function limitReply(reply: Reply, request: 'command' | 'query', maxBytes: number): Reply {
   const { outcome } = reply;
   const bytes = countOutcomeBytes(outcome);

@@ -2,7 +2,7 @@ import { type MachineId, machineId } from './ids.js';
 import { KEYS_MACHINE } from './keyed-calls.js';
 import { SUBSCRIPTIONS_MACHINE } from './named-subscriptions.js';
 
-/** A group activates a version of Decoraft's own semantics as the version of this machine, which has no state. */
+/** A machine without state. Its active version is the group's version of Decoraft's rules for applying entries. */
 export const SEMANTICS_NAME = 'decoraft.semantics';
 export const SEMANTICS_MACHINE = /* @__PURE__ */ machineId(SEMANTICS_NAME);
 

@@ -19,7 +19,7 @@ export function handleAppendRequest(state: RaftState, request: AppendRequest): v
   }
   const previous = { index: previousIndex, term: previousTerm };
   assertLeaderHasCommitted(state, request, previous);
-  // A delayed request: its entries up to our commit index are committed already.
+  // A delayed request that starts below our commit index. Only check it, and acknowledge the commit index.
   if (previousIndex < log.committed) {
     for (const entry of entries) {
       if (entry.index <= log.committed) assertLeaderHasCommitted(state, request, entry);
@@ -70,7 +70,7 @@ function install(state: RaftState, snapshot: SnapshotMetadata): void {
     return;
   }
   log.restore(snapshot);
-  // Changes being applied precede the snapshot, whose configuration already includes them.
+  // Drop the unapplied configuration changes: they precede the snapshot, which already includes them.
   unappliedChanges.length = 0;
   switchToConfiguration(state, configuration);
   logger.log('info', 'replacing the log with a snapshot', { index, term });

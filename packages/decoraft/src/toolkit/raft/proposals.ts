@@ -4,7 +4,7 @@ import { countEntryBytes } from './log.js';
 import type { RaftState } from './state.js';
 import type { ProposeRefusal, ProposeResult } from './status.js';
 
-/** Appends entries in the leader's own term (§5.3), all or none. The next ready sends them. */
+/** Appends entries in the leader's own term (§5.3), all or none. The next `Ready` has the messages for them. */
 export function propose(state: RaftState, data: readonly Uint8Array[]): ProposeResult {
   if (data.length === 0)
     throw new DecoraftError('InvalidArgument', 'propose needs at least one entry, got an empty list');

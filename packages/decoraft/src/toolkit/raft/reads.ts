@@ -9,8 +9,7 @@ const MAX_PENDING_READS = 4096;
 type ReadRequest = Omit<PendingRead, 'from'>;
 
 /**
- * Requests the index at which a read is linearizable (thesis §6.4). A follower sends the request to its
- * leader.
+ * Requests the index at which a read is linearizable (thesis §6.4). A follower forwards it to its leader.
  *
  * @returns False if no leader is known, or if too many reads are pending.
  */
@@ -33,10 +32,10 @@ export function handleReadIndexResponse(state: RaftState, { context, index }: Re
 }
 
 /**
- * Returns the read index for a request of `from` if that needs no round of heartbeats: the leader and `from` are a
- * quorum. Both were still in this term after the read had begun, so no later leader had been elected by then.
+ * Returns the read index without a round of heartbeats, if the leader and the requester `from` are a quorum.
+ * Both were still in this term after the read had begun, so no later leader had been elected by then.
  *
- * A request proves this only for its own read. It may have been delayed, and other reads may have begun after it was sent.
+ * This only holds for the read in that request: the request may be delayed, and other reads may be newer.
  */
 export function findConfirmedIndex(state: RaftState, from: NodeId): Index | undefined {
   if (!hasCommittedInTerm(state)) return undefined;
@@ -51,7 +50,7 @@ function hasCommittedInTerm({ log, role, termStartIndex }: RaftState): boolean {
   return role === 'leader' && log.committed >= termStartIndex;
 }
 
-/** Releases a read that its request confirms, and queues any other. Returns false if too many are pending. */
+/** Answers a read at once if {@link findConfirmedIndex} allows, or queues it. False if too many are pending. */
 function acceptRead(state: RaftState, read: PendingRead): boolean {
   const index = findConfirmedIndex(state, read.from);
   if (index !== undefined) {
@@ -72,8 +71,8 @@ export function canServeReads(state: RaftState): boolean {
 }
 
 /**
- * Only one round is in flight at a time; reads that arrive meanwhile share the next one. A scheduled
- * heartbeat also starts a round, so that a round whose messages were all lost does not block reads.
+ * Only one round of heartbeats is in flight at a time; reads that arrive meanwhile share the next one. A
+ * scheduled heartbeat also starts a round, so that a round whose messages were all lost does not block reads.
  */
 function canBeginRound({ heartbeatIsDue, readRounds }: RaftState): boolean {
   return readRounds.length === 0 || heartbeatIsDue;
@@ -112,10 +111,7 @@ function beginRound(state: RaftState): void {
   releaseConfirmedReads(state);
 }
 
-/**
- * Releases the reads of every round that a majority has answered: no other leader had been elected when it
- * started.
- */
+/** Releases the reads of each round that a majority has answered: at its start, no newer leader existed. */
 export function releaseConfirmedReads(state: RaftState): void {
   const { readRounds, tracker } = state;
   if (readRounds.length === 0) return;

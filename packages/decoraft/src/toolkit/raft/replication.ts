@@ -18,8 +18,8 @@ export function hasAppends({ id, log, tracker }: RaftState): boolean {
 }
 
 /**
- * Sends each peer the entries and commit index that it lacks, within its window. Runs when a ready is taken,
- * so that everything appended and committed in one turn of the event loop shares one request per peer.
+ * Sends each peer the entries and commit index that it lacks, within its window. Runs once per `Ready`, so
+ * that everything appended and committed in one turn of the event loop shares one request per peer.
  */
 export function sendAppends(state: RaftState): void {
   // Peers at the same index, the usual case, share one batch: sliced and measured once.
@@ -61,7 +61,7 @@ function sendAppend(state: RaftState, to: NodeId, progress: Progress, batches: M
   progress.recordSent(entries.length, bytes, commit);
 }
 
-/** See `RaftOptions.getRetiredIndex`. */
+/** Whether a peer needs the snapshot in place of the entry at `index`: see `RaftOptions.getRetiredIndex`. */
 function isRetired({ log, settings }: RaftState, index: Index): boolean {
   const retiredIndex = settings.getRetiredIndex();
   return index <= retiredIndex && retiredIndex <= (log.snapshot?.index ?? 0);
@@ -82,7 +82,7 @@ export function handleAppendResponse(state: RaftState, response: AppendResponse)
   if (!progress) return;
   progress.recentlyActive = true;
   if (response.rejected) {
-    // The peer's hint skipped its terms that are too new. Now skip the leader's own (§5.3).
+    // The peer's hint has skipped its entries with too high a term. Skip the leader's such entries too (§5.3).
     const hint = { index: response.hintIndex, term: response.hintTerm };
     const next = hint.term > 0 ? log.findConflictByTerm(hint).index : hint.index;
     progress.reject(response.rejectedIndex, next);

@@ -8,8 +8,8 @@ const CHANGE_BYTES = 256;
 export const BATCH_BYTES = 2 ** 17;
 
 /**
- * An item of the cache that has changed in place: a row, or a `RowSource`. The buffer and the database have its key, but
- * an older value. It is written back when it leaves the cache, and when a view needs it.
+ * A cached row or `RowSource` that has changed in place. The write buffer and the database have its key, but
+ * an older value. The item is written back when it leaves the cache, and when a `RowView` needs it.
  */
 export interface DirtyItem {
   /** The layer in which the item has changed; `undefined` while the item is clean. */
@@ -23,11 +23,11 @@ export interface DirtyItem {
 export const weigh = (key: RowKey, value: Uint8Array | null | undefined): number =>
   CHANGE_BYTES + key.length + (value?.length ?? 0);
 
-/** The changes between two views that the database does not have yet. */
+/** One layer of the write buffer: the changes between two `RowView`s that the database does not have yet. */
 export class Layer {
-  /** Covers all rows after these changes. */
+  /** The totals of all rows, not only of the changed ones, with these changes applied. */
   readonly totals: RowTotals;
-  /** In no order. Has no clean item, which could keep an evicted entity in memory. */
+  /** Unordered. An item leaves as soon as it is clean: otherwise it could keep an evicted entity in memory. */
   readonly dirty: DirtyItem[] = [];
   /** The most that writing back the dirty items can add to the totals. */
   uncountedBytes = 0;
@@ -35,12 +35,12 @@ export class Layer {
   next: Layer | undefined;
   /** Whether a view needs the database without the changes of later layers. */
   isHeld = false;
-  /** While that view writes back its dirty items, the part of them that is left. Otherwise 0. */
+  /** While this layer's view writes back the dirty items, the fraction of them that is left. Otherwise 0. */
   unsavedShare = 0;
   bytes = 0;
   /** A deleted row is `null`. */
   #changes = new Map<RowKey, Uint8Array | null>();
-  /** The same changes in order. Only a scan needs them, and most leave the layer before the next one. */
+  /** The same changes, sorted by key. Built by a scan, because most changes are flushed before any scan. */
   #sorted: SortedMap<Uint8Array | null> | undefined;
   readonly #flush: () => void;
 
@@ -61,7 +61,7 @@ export class Layer {
     this.bytes += weigh(key, value) - (before === undefined ? 0 : weigh(key, before));
   }
 
-  /** Replaces the share of a row in the totals of this layer and all later ones. */
+  /** Replaces the digest of one row in the totals of this layer and all later ones. */
   recount(before: RowDigest | undefined, after: RowDigest | undefined): void {
     if (after) this.totals.add(after, 1);
     if (before) this.totals.add(before, -1);
@@ -76,7 +76,7 @@ export class Layer {
     item.dirtyAt = this.dirty.push(item) - 1;
   }
 
-  /** Stores the value of a dirty item. Returns its weight in the buffer. Never throws: any group may cause an eviction. */
+  /** Buffers a dirty item's value, and returns its weight. Never throws: any group's work may evict the item. */
   clean(item: DirtyItem, key: RowKey, value: Uint8Array): number {
     const last = this.dirty.pop()!;
     if (last !== item) {
@@ -103,7 +103,7 @@ export class Layer {
     return overlayChanges(earlier, scanMap(this.#sorted, range), range);
   }
 
-  /** Moves a batch of changes to the database. Returns false if that has refused them. */
+  /** Moves a batch of changes to the database. Returns false if the database has refused them. */
   writeSome(database: RowDatabase): boolean {
     const batch: RowChange[] = [];
     let bytes = 0;
@@ -111,7 +111,7 @@ export class Layer {
       batch.push([key, value ?? undefined]);
       if ((bytes += weigh(key, value)) >= BATCH_BYTES) break;
     }
-    // RocksDB starts the search for a key at the one that it has inserted last.
+    // Sorted keys are faster to insert: RocksDB starts each search at the key that it has inserted last.
     batch.sort((left, right) => compareRowKeys(left[0], right[0]));
     if (!database.write(batch)) return false;
     this.bytes -= bytes;

@@ -6,8 +6,8 @@ import type { RowStore } from './row-store.js';
 import type { RowTotals } from './totals.js';
 
 /**
- * The rows of one moment. Later changes stay in memory until it has a checkpoint, is released or is closed.
- * A restore discards the rows, so close the view first.
+ * A point-in-time view of the rows. Later changes stay in memory until the view has a checkpoint, is released
+ * or is closed. A restore discards the rows, so close the view first.
  */
 export class RowView {
   readonly #store: RowStore;
@@ -35,7 +35,7 @@ export class RowView {
       this.#store.noteProgress();
       yield;
     }
-    // Commands may have written back the last items.
+    // Reset the share here too: commands may have written back the last items while this generator was paused.
     this.#layer.unsavedShare = 0;
     this.#store.noteProgress();
   }
@@ -79,7 +79,7 @@ export class RowView {
     this.#assertHeld();
   }
 
-  /** Keeps only the {@link totals}. */
+  /** Lets later changes reach the database. Afterwards, the view has only its {@link totals}, and no rows. */
   release(): void {
     this.#layer.isHeld = false;
     this.#store.noteProgress();

@@ -47,10 +47,9 @@ import { PulseWatch } from './pulses.js';
 import { decodeValue } from './values.js';
 
 const MIN_RENEWAL_DELAY_MS = 250;
-/** A shorter silence says nothing about the connection. */
+/** The server only counts as silent after this time without a message. */
 const MIN_SILENCE_MS = 1_000;
 
-/** Current load of a channel. */
 interface ChannelLoad {
   readonly callCount: number;
   readonly streamCount: number;
@@ -77,10 +76,7 @@ interface ClientChannelOptions {
   readonly onPulse?: ((haveMembersChanged: boolean) => void) | undefined;
 }
 
-/**
- * The client side of a connection: assigns request IDs, matches responses, and fails all requests when it
- * ends.
- */
+/** The client side of a connection: assigns request IDs, matches responses, and fails all requests at its end. */
 export class ClientChannel implements Channel, ChannelLoad {
   readonly #connection: Connection;
   readonly #limits: ChannelLimits;
@@ -114,7 +110,7 @@ export class ClientChannel implements Channel, ChannelLoad {
   #end: DecoraftError | undefined;
   readonly #options: ClientChannelOptions;
   #renewal: Timer | undefined;
-  /** The token whose hello awaits its response. The server allows one at a time. */
+  /** A renewed token that the server has not confirmed yet. The server allows one renewal at a time. */
   #offered: { readonly token: string; readonly answered: PromiseWithResolvers<void> } | undefined;
 
   constructor(options: ClientChannelOptions) {
@@ -307,7 +303,6 @@ export class ClientChannel implements Channel, ChannelLoad {
     if (this.#requests.size === 0) this.close();
   }
 
-  /** Handles a message from the server. */
   receive(message: Uint8Array): void {
     if (this.#end) return;
     this.#keepAlive.recordActivity();
@@ -502,7 +497,8 @@ export class ClientChannel implements Channel, ChannelLoad {
   }
 
   /**
-   * Removes a request that the server has ended. Cancels its remaining items, which the server still expects.
+   * Removes a request that the server has ended. If the client is still streaming items for it, sends
+   * `cancel`, because the server expects the remaining items.
    */
   #settle(requestId: number): PendingRequest | undefined {
     const request = this.#take(requestId);
@@ -531,7 +527,10 @@ export class ClientChannel implements Channel, ChannelLoad {
     return nextDeadlineMs;
   }
 
-  /** A handler whose deadline has passed takes the caller to have left. With an extension, it still waits. */
+  /**
+   * At the deadline, the server's handler may fail with `Cancelled`, as if the caller had left. A caller with
+   * `maxTimeoutMs` is still waiting then, and should see `DeadlineExceeded`.
+   */
   #toCallError(requestId: number, error: DecoraftError): DecoraftError {
     if (error.code !== 'Cancelled' || !this.#requests.get(requestId)?.extension) return error;
     const options = { cause: error, mayHaveHappened: true };
@@ -543,13 +542,16 @@ export class ClientChannel implements Channel, ChannelLoad {
     writeBare(this.#batcher, 'ping');
   }
 
-  /** The ping ends the silence as soon as the connection works. */
+  /** Also sends a ping, so that its pong clears the flag as soon as the connection works again. */
   #becomeSilent(): void {
     if (!this.#isSilent) writeBare(this.#batcher, 'ping');
     this.#isSilent = true;
   }
 
-  /** A call keeps its own time limit: it may have started a moment ago, and be the reason why the node is busy. */
+  /**
+   * Fails the repeatable streams when the server's periodic message (*pulse*) is missing. Unary calls keep
+   * their own deadlines: a call may have just started, and be the reason why the node is busy.
+   */
   #handleMissedPulse(): void {
     this.#failAsSilent(this.#requests.listRepeatable().filter((id) => this.#requests.get(id)!.isStream));
   }

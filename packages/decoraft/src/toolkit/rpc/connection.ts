@@ -55,10 +55,7 @@ export interface VerifiedCertificate {
 
 export type ClientCertificate = VerifiedCertificate | { readonly problem: string };
 
-/**
- * The accepting side of a connection. It can also pause reading, which eventually stops the sender, and
- * abort.
- */
+/** The accepting side of a connection. It can also abort, and pause reading, which eventually stops the sender. */
 export interface AcceptedConnection extends Connection {
   /** Address of the other side, for logs and handlers. */
   readonly remoteAddress: string;
@@ -67,7 +64,7 @@ export interface AcceptedConnection extends Connection {
   /** Set if the client has presented a certificate. */
   readonly certificate?: ClientCertificate | undefined;
   /**
-   * Set if the connection has taken its seat before the handshake.
+   * Set if the connection was already counted towards `maxConnections` before the handshake.
    *
    * @internal
    */
@@ -81,17 +78,11 @@ export interface AcceptedConnection extends Connection {
   /** Stops `message` events until {@link resume}, except for messages already read. */
   pause(): void;
   resume(): void;
-  /**
-   * Closes the connection at once, even during a closing handshake. Unsent bytes are dropped. `closed`
-   * follows.
-   */
+  /** Closes the connection at once, even during a closing handshake. Drops unsent bytes. `closed` follows. */
   abort(): void;
 }
 
-/**
- * Callbacks of a connection. They must not throw, and are never called synchronously from a connection's
- * method.
- */
+/** Callbacks of a connection. They must not throw, and the connection's methods never call them synchronously. */
 export interface ConnectionEvents {
   /** A whole binary message. The receiver owns it. */
   message(message: Uint8Array): void;
@@ -187,9 +178,9 @@ export function isLoopback(host: string): boolean {
 }
 
 /**
- * Sends part of a batch before the turn ends, so that the other side can start working: this many bytes at
- * first, then twice as many each time. Measured with 512 calls in flight: 1.7 times the calls per second of
- * one message per turn.
+ * A batch of this size is sent before the event loop's turn ends, so that the other side can start working.
+ * The size doubles with each such message. Measured with 512 calls in flight: 1.7 times the calls per second
+ * of one message per turn.
  */
 const FIRST_MESSAGE_BYTES = 3_072;
 const MAX_BATCHED_MESSAGE_BYTES = 8_192;
@@ -234,8 +225,7 @@ export class FrameBatcher implements FrameSink {
   }
 
   /**
-   * Call after the hello of the other side. From now on, batches fit its limit, and large messages travel in
-   * parts.
+   * Call after the other side's hello. Later batches fit its limit, and large messages are sent in parts.
    *
    * @param windowBytes See {@link PartSender}. If given, {@link drained} must be called.
    */
@@ -250,7 +240,7 @@ export class FrameBatcher implements FrameSink {
     this.#parts?.sendQueued();
   }
 
-  /** Like {@link flush}, but also passes on the parts that wait for the window: the connection will close. */
+  /** Like {@link flush}, for a connection that will close: also sends the message parts that are still queued. */
   flushAll(): void {
     this.flush();
     this.#parts?.sendQueued(Infinity);
@@ -282,7 +272,7 @@ export class FrameBatcher implements FrameSink {
     this.send();
   }
 
-  /** Like {@link flush}, for a full batch: the turn continues. */
+  /** Sends a full batch. Unlike {@link flush}, keeps the batch size and the flush at the end of the turn. */
   send(): void {
     const batch = this.#batch;
     if (!batch || this.#isClosed) return;
@@ -310,10 +300,7 @@ export class WriteBackpressure {
     this.#isFull = isFull;
   }
 
-  /**
-   * Returns `undefined` if more may be written now; otherwise resolves when it may, or the connection has
-   * ended.
-   */
+  /** Resolves when more may be written or the connection has ended; `undefined` if more may be written now. */
   whenWritable(): Promise<void> | undefined {
     if (!this.#isFull()) return undefined;
     return (this.#paused ??= Promise.withResolvers()).promise;
@@ -327,7 +314,10 @@ export class WriteBackpressure {
   }
 }
 
-/** The moments in an interval at which pulses are sent. With fewer, each would block a full node for too long. */
+/**
+ * Pulses, the server's periodic messages to users, are sent in groups at this many moments of each interval.
+ * With fewer moments, each group would block a node with many connections for too long.
+ */
 const PULSE_SLOTS = 8;
 
 export interface KeepAliveOptions {

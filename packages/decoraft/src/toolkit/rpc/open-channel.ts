@@ -61,7 +61,7 @@ export async function openChannel(address: string, options: ChannelOptions = {})
     drained: () => channel?.drained(),
     closed(code, reason) {
       if (channel) return channel.disconnected(code, reason);
-      // The advice of an older server does not say how its data reaches this version.
+      // Replace an older server's advice with ours, which also says how to move the data to this version.
       const advised = reason.replace(/upgrade the older side$/, UPGRADE_ADVICE);
       cancel(new DecoraftError('Unavailable', `${address} closed the connection with ${code}: ${advised}`));
     },

@@ -45,9 +45,9 @@ import { LogBudget, type Sender } from './log-budget.js';
 import { maskBug } from './masked-replies.js';
 import { createOutOfOrderError } from './session-sequencer.js';
 
-/** Short, because the log has no further work of a refused session, and its client now sends less at a time. */
+/** Short: a refused session has no further work in the log, and its client then sends less at a time. */
 const RETRY_AFTER_MS = 10;
-/** The kind of work for the scheduler. */
+/** The name of the `WorkScheduler` queue in which commands wait. */
 const COMMANDS = 'commands';
 const EARLIER_INVALID = 'an earlier command of the batch was invalid';
 
@@ -61,7 +61,7 @@ export interface CommandServiceOptions {
   readonly checks: CommandChecks;
 }
 
-/** The first calls of a request, which have been checked, and appended if they are valid. */
+/** Consecutive calls of one request that were checked together, and appended if they are valid. */
 interface Part {
   readonly count: number;
   /** If false, the calls after this part would be out of order. */
@@ -70,11 +70,11 @@ interface Part {
 }
 
 /**
- * Takes the proposals of clients to the log. A follower forwards them. The leader runs the list in
- * `command-checks.ts`, and appends what has passed.
+ * Takes the proposals of clients to the log. A follower forwards them. The leader runs the checks in
+ * `command-checks.ts`, and appends the calls that pass.
  *
- * Usually, a batch becomes one entry at once. If its checks take long, or its commands exceed the `LogBudget`, it is
- * appended in *parts*, between which other sessions have their turns.
+ * Usually, a batch becomes one entry at once. If its checks take long, or its commands exceed the
+ * `LogBudget`, it is appended in *parts*, and other sessions may append between two parts.
  */
 export class CommandService implements Duty {
   readonly #options: CommandServiceOptions;
@@ -83,7 +83,7 @@ export class CommandService implements Duty {
   readonly #budget = new LogBudget(({ id }, durationMs) =>
     this.#host.ports.scheduler.charge(COMMANDS, id, durationMs),
   );
-  /** By session: resolves when its last waiting request has been appended, or with the reason why not. */
+  /** By session: resolves when its last waiting request has been appended, or with the error that stopped it. */
   readonly #lines = new Map<SessionId, Promise<DecoraftError | undefined>>();
   /** Set while commands wait for a new leader. */
   #awaitedElection: { readonly ended: PromiseWithResolvers<void>; readonly timer: Timer } | undefined;
@@ -105,14 +105,12 @@ export class CommandService implements Duty {
     this.#endElection();
   }
 
-  /** Releases the commands that wait for a leader. */
   #endElection(): void {
     this.#awaitedElection?.timer.cancel();
     this.#awaitedElection?.ended.resolve();
     this.#awaitedElection = undefined;
   }
 
-  /** Handles a proposal from a client, on any node. */
   propose(payload: Uint8Array, call: CallContext): Promise<Uint8Array> {
     const node = getStartedNode(this.#host);
     return node.isElected ? this.proposeHere(payload, call) : this.#forward(node, payload, call);
@@ -127,7 +125,7 @@ export class CommandService implements Duty {
     const request = decodeRequest(node, call, payload);
     const foreign = findForeignSessionError(node.cluster, call);
     if (foreign) {
-      // Unlike an error, a response names this cluster.
+      // Respond instead of throwing: only a response carries the cluster ID, which the client needs to reset.
       const length = Math.max(1, getCalls(request.proposal).length);
       return respond(node, call, repeatRefusal(length, foreign));
     }
@@ -140,7 +138,7 @@ export class CommandService implements Duty {
     return respond(node, call, isWhole ? first.replies : this.#proposeInParts(request, first));
   }
 
-  /** Checks and appends as many calls as it may, from the one at `start`. Returns `undefined` if the log has no room. */
+  /** Checks and appends the calls from `start` on, as far as the `LogBudget` allows; `undefined` for none. */
   #proposePart(whole: CommandRequest, start = 0): Part | undefined {
     const { proposal } = whole;
     const calls = getCalls(proposal);
@@ -159,7 +157,7 @@ export class CommandService implements Duty {
     return { count, isValid: !rejections, replies };
   }
 
-  /** Appends the rest of a request after the earlier requests of its session, and refuses what waits for too long. */
+  /** Appends the remaining calls after the session's earlier requests. Refuses calls that wait too long. */
   async #proposeInParts(request: CommandRequest, first: Part | undefined): Promise<readonly Reply[]> {
     const session = getSession(request.proposal)!;
     const parts = first ? [first] : [];
@@ -176,7 +174,7 @@ export class CommandService implements Duty {
     return joinReplies(parts, length, refusal);
   }
 
-  /** Adds to `parts` until they cover the request. Resolves with the reason if they do not. Never rejects. */
+  /** Adds to `parts` until they cover the request, or resolves with the error that prevents it. Never rejects. */
   async #appendParts(
     request: CommandRequest,
     parts: Part[],
@@ -193,20 +191,21 @@ export class CommandService implements Duty {
         throw createNoTimeError('this command', RETRY_AFTER_MS);
       const ready = whenReady();
       if (ready) return ready;
-      // The state may have changed during the wait. The bytes of the payload have already been counted.
+      // The state may have changed during the wait, so check again. Omit the payload, which is already counted.
       for (const check of this.#options.checks.request) check({ ...request, payload: NO_BYTES });
       const part = this.#proposePart(request, countCalls(parts));
       if (!part) return this.#budget.whenReleased(getSender(context, session));
       parts.push(part);
       return undefined;
     };
-    // After a refusal, the later commands of the session would only be checked to find them out of order.
+    // If the session's previous request was refused for overload, refuse these commands too, unchecked: they
+    // would be out of order.
     const earlierRefusal = await earlier;
     if (earlierRefusal?.code === 'Overloaded' && 'origin' in proposal) return earlierRefusal;
     try {
       for (;;) {
         const last = parts.at(-1);
-        // `joinReplies` handles a rejection, but only later.
+        // Prevents an unhandled rejection: `joinReplies` only awaits this promise later.
         last?.replies.catch(() => undefined);
         if (last && countCalls(parts) === getCalls(proposal).length) return undefined;
         if (last?.isValid === false) return createOutOfOrderError(EARLIER_INVALID);
@@ -218,9 +217,10 @@ export class CommandService implements Duty {
   }
 
   /**
-   * Appends the opening of a session and its first commands as neighbouring entries, which commit together. The ID
-   * of a session follows from the index of its entry. If that entry opens no session, the commands find none, and do not
-   * run. No log can contain the commands after another entry (§5.3).
+   * Appends the entry that opens a session, and its first commands as the next entry, so that both commit
+   * together. The commands can already name the session, because its ID follows from the index of the first
+   * entry. If that entry opens no session, the commands find none, and do not run. No log can contain the
+   * commands after a different entry (§5.3).
    */
   async #openWithCommands(
     request: CommandRequest,
@@ -240,7 +240,7 @@ export class CommandService implements Duty {
     const isNew =
       outcome.kind === 'value' && (outcome.value.length === 0 || decodeValue(outcome.value) === session);
     const own = ran ? (ran.replies ?? [ran]) : refuseCalls(calls.slice(0, 1), new Map());
-    // After a repeated ticket, the client fetches the replies from the earlier session.
+    // If an earlier attempt has opened the session, the client fetches the replies from that session.
     return encodeReplies(node, context, isNew ? [opened, ...own] : [opened]);
   }
 
@@ -272,10 +272,7 @@ export class CommandService implements Duty {
     }
   }
 
-  /**
-   * Resolves when there is a new leader, or after two election timeouts. Clients need not poll during an
-   * election.
-   */
+  /** Waits for a new leader, at most for two election timeouts, so that clients need not poll meanwhile. */
   #nextLeader(): Promise<void> {
     this.#awaitedElection ??= {
       ended: Promise.withResolvers(),
@@ -344,7 +341,7 @@ export class CommandService implements Duty {
 
   #appendToLog({ context, node, payload, proposal }: CommandRequest, valid: Proposal): Promise<Applied> {
     const data = valid === proposal ? payload : encodeProposal(valid);
-    // The output of a schema may be larger than its input.
+    // Check the size again: a validation schema may have made the arguments larger.
     checkRequestBytes(data.length, this.#options.maxMessageBytes);
     const applying = node.proposer.proposeStamped(data, context.caller);
     if (valid.kind === 'command')
@@ -353,7 +350,7 @@ export class CommandService implements Duty {
   }
 }
 
-/** Turns the request for a brief session into one for a lease, unless the group grants it. */
+/** Decodes a proposal. If the group denies a brief session, the proposal requests a lease session instead. */
 function decodeRequest(node: RaftNode, context: CallContext, payload: Uint8Array): CommandRequest {
   const proposal = decodeClientProposal(payload);
   if (proposal.kind !== 'open-session' || !proposal.isBrief || grantsBriefSession(node.replica, proposal))
@@ -385,7 +382,7 @@ function toRefusal(error: DecoraftError): Reply {
   };
 }
 
-/** Returns the request for at most `count` commands from the one at `start`, as if the client had sent only these. */
+/** Returns a request with at most `count` commands from `start` on, as if the client had sent only these. */
 function sliceRequest(request: CommandRequest, start: number, count: number): CommandRequest {
   const whole = request.proposal;
   if (whole.kind !== 'command' || count >= whole.calls.length) return request;

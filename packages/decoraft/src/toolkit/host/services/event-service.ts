@@ -66,7 +66,7 @@ export class EventService {
     await this.#checkSession(node, session, call);
     const refusal = findConsumerRefusal(node.replica, session, call, this.#host.group);
     if (refusal) throw refusal;
-    // With heartbeats, a user could keep any number of brief sessions.
+    // Heartbeats do not extend a brief session. Otherwise a user could keep any number of them open.
     if (!isBriefSession(session)) this.#options.sessions.touch(session);
     const { term } = node.state;
     const acknowledge = () => node.events.acknowledge(session, positions, call.caller?.account);
@@ -77,8 +77,8 @@ export class EventService {
   }
 
   /**
-   * Resolves if the session will last for its timeout from the heartbeat that has arrived in `term`. A
-   * deposed leader cannot promise that: its successor does not receive the heartbeat.
+   * Confirms that the session will last for a full timeout after a heartbeat that arrived in `term`. This
+   * node must still be the leader of that term, because a successor has not received the heartbeat.
    */
   async #confirm(node: RaftNode, session: SessionId, term: number, call: CallContext): Promise<void> {
     await node.reads.linearize('round', call);
@@ -104,7 +104,7 @@ export class EventService {
     return new LazyAsyncIterator(async () => {
       const node = getStartedNode(this.#host);
       await this.#checkSession(node, request.session, call);
-      // A new leader must apply its predecessors' entries before it can rule out that a subscription exists.
+      // A subscription may only seem to be missing: a new leader must first apply its predecessors' entries.
       if (!hasSubscriptions(node, request)) await node.reads.linearize('round', call);
       const checkAccess = createAccessCheck(call, this.#host.group);
       return measureWhenReady(call, () => node.events.open(request, checkAccess, call.caller?.account));
@@ -112,8 +112,8 @@ export class EventService {
   }
 
   /**
-   * Rejects unknown and foreign sessions. A new leader must first apply its predecessors' entries before it
-   * can rule out that a session exists.
+   * Rejects a session that is unknown, or belongs to another caller or cluster. A session may only seem to be
+   * missing on a new leader, which therefore first applies its predecessors' entries.
    */
   async #checkSession(node: RaftNode, session: SessionId, call: CallContext): Promise<void> {
     if (!node.isLeader) throw createNotLeaderError(node);

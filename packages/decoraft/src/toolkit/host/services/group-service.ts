@@ -46,7 +46,7 @@ import { ViewerBalance } from './viewer-balance.js';
 
 export interface GroupServiceOptions extends Omit<SpaceQuotaOptions, 'ports'> {
   readonly host: GroupHost;
-  /** Receives the duties that every group has. */
+  /** The constructor adds to this list the duties (background tasks) that every group has. */
   readonly duties: Duties;
   /** This server's limit: see `RpcLimits`. */
   readonly maxMessageBytes: number;
@@ -132,7 +132,7 @@ export class GroupService implements Service {
       locateMembers,
       removal,
     );
-    // The group that places the others has all nodes as members, so one check per node suffices.
+    // Placed groups skip this check. The group that places them has all nodes as members, and checks them all.
     if (!host.findHosts) duties.add(new OutdatedPeerCheck({ service, settings, ports }));
     ports.waits.watch(() => (host.servingNode ? duties.waits(host.servingNode) : []));
     this.methods = addReadDetour(host, service, [
@@ -208,7 +208,6 @@ export class GroupService implements Service {
     ]);
   }
 
-  /** Queries answered by this node since its start. */
   get readCounts(): ReadCounts {
     return this.#queries.counts;
   }
@@ -221,7 +220,7 @@ export class GroupService implements Service {
     return this.upgrades.waiting;
   }
 
-  /** The part that a client needs to find nodes, and to notice a restore. */
+  /** The part of `GroupInfo` that visitors may see: enough to find nodes, and to notice a restore. */
   #getPublicInfo() {
     const node = getStartedNode(this.#host);
     const { commit, configuration, id, lastIndex } = node.status();
@@ -244,9 +243,9 @@ export class GroupService implements Service {
     };
   }
 
-  /** @throws DecoraftError Unless the replica serves. */
+  /** @throws DecoraftError If this node does not serve the group at present. */
   readInfo(caller?: Principal): GroupInfo {
-    // The error of a migration may quote the state.
+    // Hide migration errors from untrusted callers: their text could show the state.
     const showsFailures = !isUntrusted(caller);
     const node = getStartedNode(this.#host);
     return {

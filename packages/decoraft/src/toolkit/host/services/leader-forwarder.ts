@@ -4,10 +4,9 @@ import type { Channels, HostPorts } from '../common/ports.js';
 import type { Duty } from '../duties/duty.js';
 import { reachPeer, toForwardingError } from '../peers/peer-errors.js';
 
-/** After a user has left an item unread for this long, the leader has probably filled the window of its stream. */
+/** If a user leaves an item unread this long, the leader has probably filled the flow-control window. */
 const STALL_MS = 250;
 
-/** The address of the leader, if this server has one. */
 export interface LeaderView {
   readonly leaderAddress: string | undefined;
 }
@@ -25,7 +24,7 @@ export class LeaderForwarder implements Duty {
   readonly #streams = new Map<AbortController, string>();
   #lastLeaderAddress: string | undefined;
 
-  /** @param metadata Added to that of each request. */
+  /** @param metadata Added to the metadata of each forwarded request. */
   constructor(
     service: number,
     { channels, clock }: Pick<HostPorts, 'channels' | 'clock'>,
@@ -37,7 +36,7 @@ export class LeaderForwarder implements Duty {
     this.#clock = clock;
   }
 
-  /** Whether there is an open connection to a known leader, which is not silent. */
+  /** Whether the leader is known and connected, and has not stopped responding. */
   isConnected({ leaderAddress }: LeaderView): boolean {
     return leaderAddress !== undefined && this.#channels.peek(leaderAddress)?.isSilent === false;
   }
@@ -121,7 +120,6 @@ export class LeaderForwarder implements Duty {
     return [...this.#streams.values()].includes(address);
   }
 
-  /** Ends the streams that one server serves. */
   endStreams(address: string): void {
     for (const [ending, other] of this.#streams) if (other === address) ending.abort();
   }
@@ -133,7 +131,7 @@ export class LeaderForwarder implements Duty {
   }
 }
 
-/** Counts the items that pile up on this node while a user does not read a forwarded stream. */
+/** Charges a user for the memory of the items that pile up here while it does not read a forwarded stream. */
 async function* countUnread(
   items: AsyncIterable<Uint8Array>,
   holder: Holder,
@@ -142,7 +140,7 @@ async function* countUnread(
   for await (const item of items) {
     let unreadBytes = 0;
     const timer = clock.after(STALL_MS, () => {
-      // The last item may exceed the window.
+      // Assume a full window, plus one item, because the last item sent may exceed the window.
       unreadBytes = defaultLimits.streamWindowBytes + item.length;
       holder.add(unreadBytes);
     });

@@ -31,7 +31,7 @@ import type { ViewerBalance } from './viewer-balance.js';
 /** How often permissions, the clock and the node's contact with a leader are checked. */
 const CHECK_MS = 1_000;
 
-/** The methods `live` and `watch` of a group. */
+/** Serves the RPC methods `live`, which opens a stream, and `watch`, which adds and removes its queries. */
 export class LiveQueryService implements Duty {
   readonly methods: readonly Method[];
   readonly #host: GroupHost;
@@ -40,8 +40,8 @@ export class LiveQueryService implements Duty {
   readonly #streams = new Map<number, LiveStream>();
   readonly #budget: Budget;
   /**
-   * Starts at random. Through a relay, one connection may have streams of several nodes. If two had the same ID, one
-   * would receive the queries of the other.
+   * The last stream ID. Starts at random, because a relayed connection may carry streams of several nodes. If
+   * two of these streams had the same ID, one would receive the queries of the other.
    */
   #lastStream: number;
   #mayBeCutOff = false;
@@ -72,7 +72,7 @@ export class LiveQueryService implements Duty {
 
   maintain(node: RaftNode): void {
     const mayBeCutOff = this.#queries.mayBeCutOff(node);
-    // Only once for each loss of the leader: the clients may return if they find no better node.
+    // End the streams only once per loss of the leader, so that clients can return if no node is better.
     const hasLostLeader = mayBeCutOff && !this.#mayBeCutOff;
     this.#mayBeCutOff = mayBeCutOff;
     if (this.#streams.size > 0 && (hasLostLeader || node.health.isLagging || node.verification.hasDiverged))
@@ -90,7 +90,7 @@ export class LiveQueryService implements Duty {
     for (const id of this.#streams.keys()) this.#end(id, error);
   }
 
-  /** Not a generator, which would keep a copy of the last result for each viewer until the next one. */
+  /** Avoids a generator, which would keep a copy of each stream's last result in memory until the next one. */
   #open(call: CallContext): AsyncIterable<Uint8Array> {
     this.#queries.assertCurrent(getStartedNode(this.#host));
     const id = ++this.#lastStream;

@@ -1,6 +1,6 @@
 /**
- * The live queries of one client. A user's quota of work only counts the runs that she causes herself: the first run of
- * a query, and the repetitions of a refused one. The runs after a change only wait for their turn.
+ * The live queries of one client. Only the runs that a user causes count towards its quota of work: the first
+ * run of a query, and the retries of a refused query. Runs after a change only wait in the scheduler.
  */
 import {
   areEqualBytes,
@@ -30,24 +30,24 @@ import { RefusedResults } from './refused-results.js';
 
 /** The most live queries of one group on one node. Large arguments count as several queries. */
 export const MAX_LIVE_QUERIES = 100_000;
-/** After this size, a stream lets the others run. */
+/** The size at which a stream sends its updates as one item, and lets other streams run. */
 const ITEM_BYTES = 32_768;
-/** While other queries are outdated, one in this many runs is that of a postponed query. */
+/** While other queries are outdated, one in this many runs goes to a query in `LiveStream.#postponed`. */
 const RUNS_PER_POSTPONED = 8;
-/** Upper bound of the bytes that an item adds to one response. */
+/** Upper bound of the bytes that a stream item adds to each response in it. */
 const UPDATE_HEAD_BYTES = 17;
-/** Copies, because a query keeps its error, and a small value shares its buffer with others. */
+/** Copies the bytes: a query keeps its error, and a small encoded value would keep a shared buffer alive. */
 const CODEC = { encode: (value: unknown) => encodeValue(value).slice(), decode: decodeValue };
 
 /** An estimate of the memory of a query, without its arguments and its result. */
 const QUERY_BYTES = 512;
 
-/** A smaller value is sent whole. */
+/** A smaller value is sent whole, not as a delta. */
 const MIN_DELTA_BYTES = 1_024;
-/** Upper bound of the bytes that a response adds to its value. A larger value is replaced by an error. */
+/** Upper bound of the bytes that a response adds to its value. A value that does not fit becomes an error. */
 const RESPONSE_HEAD_BYTES = 2_048;
 
-/** By old and new value. Clients of the same query share both. */
+/** Cached deltas, by old and new value. Clients of the same query share these arrays, and so the delta. */
 const deltas = new WeakMap<Uint8Array, WeakMap<Uint8Array, Uint8Array>>();
 
 /** Returns the change from the value that a client has, if that is much shorter than the new value. */
@@ -64,8 +64,8 @@ function findDelta(sent: Outcome | undefined, outcome: Outcome, maxBytes: number
 }
 
 /**
- * Returns the result of a query for which its user has no quota left. It is not `Overloaded`, because a client waits
- * after such a code, and only the user can make room.
+ * Returns the error for a query that exceeds its user's quota. The code is not `Overloaded`, because the
+ * client would then wait and retry, although only the user can make room.
  */
 function toQuotaOutcome(thrown: unknown): Outcome {
   const data = { quota: getDetail(thrown, 'quota') };
@@ -84,11 +84,14 @@ interface LiveQuery {
   readonly onChange: () => void;
   /** In monotonic time. */
   readonly addedMs: number;
-  /** False before the first run, while the call is refused, and for a built-in machine. */
+  /**
+   * Whether the replica reports changes through `onChange`. False before the first run, while the call is
+   * refused, and for a built-in machine.
+   */
   isWatched: boolean;
   /** Whether its last result also serves the other viewers of the call. */
   isShared: boolean;
-  /** The permission that the last run needed, if it may end without a command. */
+  /** The last run's access check. Set if `authorize` exists, whose decision may change without a command. */
   permission?: Parameters<CheckAccess>;
   sent?: Outcome;
   /** The memory of the last result, as counted for the user's quota. */
@@ -108,7 +111,7 @@ export class LiveStream {
   readonly context: CallContext;
   readonly #host: GroupHost;
   readonly #replica: Replica;
-  /** For the scheduler. */
+  /** The key under which the scheduler queues this stream's work: the user's ID, or else the connection's. */
   readonly #source: string | number;
   readonly #budget: Budget;
   readonly #account: Account | undefined;
@@ -117,12 +120,12 @@ export class LiveStream {
   /** The longest outdated query first. */
   readonly #outdated = new Set<LiveQuery>();
   /**
-   * New queries that have waited too long for their first run. A live query is not refused for that, but others pass
-   * it: in a strict order, a lasting overload would bring each value just when its user stops waiting.
+   * New queries that have waited too long for their first run. They are not refused, but other queries run
+   * first. In strict order, a lasting overload would deliver each value just as its user stops waiting.
    */
   readonly #postponed = new Set<LiveQuery>();
   #runCount = 0;
-  /** The call of the last run in this turn, if its result is shared. */
+  /** The call that this stream has just run, if other streams can reuse its result. */
   #sharedCall: Call | undefined;
   /** The queries whose permission is due for a check. */
   readonly #unchecked = new Set<LiveQuery>();
@@ -141,7 +144,7 @@ export class LiveStream {
     this.#source = this.#account?.id ?? context.connection.id;
   }
 
-  /** Returns the error for a query above the user's quota or share. Throws if the stream has ended. */
+  /** Returns an error if the query exceeds the user's quota or share of the node. Throws after {@link end}. */
   add(id: number, call: Call): Outcome | undefined {
     if (this.#error) throw this.#error;
     this.remove(id);
@@ -197,10 +200,7 @@ export class LiveStream {
     this.#nextItem = undefined;
   }
 
-  /**
-   * Repeats calls that are not watched, and finds calls that are no longer permitted: `authorize` may depend
-   * on anything.
-   */
+  /** Reruns unwatched queries, and checks the permissions of the others: `authorize` may depend on anything. */
   check(): void {
     const isChecking = this.#unchecked.size > 0;
     for (const query of this.#queries.values()) {
@@ -277,8 +277,9 @@ export class LiveStream {
   }
 
   /**
-   * Passes a result whose run has ended the slice on to its other viewers, for as long as that run has taken. The next
-   * command may outdate it before their turns, and each of them would then need a run of her own.
+   * Called when a shared query has used up the scheduler's time slice. Sends its result to the other streams
+   * that wait for it, for at most `durationMs`, the time of that run. Otherwise the next command could
+   * outdate the result before they are scheduled, and each stream would need a run of its own.
    */
   #serveOthers(node: RaftNode, call: Call, durationMs: number): void {
     const { clock } = this.#host.ports;
@@ -370,10 +371,7 @@ export class LiveStream {
     return check;
   }
 
-  /**
-   * Counts the memory of a result. Above the quota or without room, returns an error, and {@link check} repeats the
-   * query.
-   */
+  /** Charges a result's memory to the user. If it does not fit, returns an error; {@link check} then retries. */
   #keep(query: LiveQuery, outcome: Outcome, trackingBytes = 0): Outcome | undefined {
     const account = this.#account;
     if (!account) return undefined;
@@ -391,7 +389,7 @@ export class LiveStream {
       this.#replica.live.unwatch(query.onChange);
       query.isWatched = false;
       query.isShared = false;
-      // Otherwise the repeats of results that are never sent could fill all the time of a node.
+      // Charge the refused result as work. Otherwise its retries could take all the time of a node.
       account.spendBytes(bytes);
       this.#refused!.add(query.call, bytes, this.#host.ports.clock.monotonicMs());
       return toQuotaOutcome(thrown);

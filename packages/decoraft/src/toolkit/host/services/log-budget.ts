@@ -3,8 +3,8 @@
  * other client waits for 50 s. So the leader estimates the time that its unapplied commands will take, from the
  * recent runs of the same operations. Commands beyond a budget wait before the log, where others can pass them.
  *
- * All sessions of a user have one share. Twenty users with one slow command each would still fill the log for seconds,
- * so the *slow users* together also keep to the budget.
+ * All sessions of a user have one share of the budget. Twenty users with one slow command each would still
+ * fill the log for seconds, so the commands of all *slow users* together must also fit into the budget.
  *
  * The estimates only decide when a command is appended, never what it does.
  */
@@ -12,9 +12,9 @@ import type { Call, SessionId } from '../../protocol/index.js';
 import type { Account } from '../../rpc/index.js';
 import type { TimedApplied } from '../node/pending-proposals.js';
 
-/** Enough to keep the leader busy while the next entries are replicated. */
+/** The limit for all unapplied commands. Enough to keep the leader busy while the next entries replicate. */
 const BUDGET_MS = 200;
-/** Smaller than the budget, so that one entry is applied while the next one commits. */
+/** The limit for one entry. Below the budget, so that one entry is applied while the next one commits. */
 const ENTRY_MS = 50;
 /** The estimate before the first run. Without it, the first burst of a slow method would enter the log whole. */
 const UNKNOWN_MS = 1;
@@ -32,7 +32,7 @@ interface Runs {
   durationMs: number;
 }
 
-/** Some unapplied entries. */
+/** The estimated time of a set of unapplied entries: of one sender, of all slow users, or of all senders. */
 class Usage {
   estimatedMs = 0;
   entryCount = 0;
@@ -58,9 +58,9 @@ class Usage {
 
 export class LogBudget {
   readonly #onApplied: (user: Account, durationMs: number) => void;
-  /** Only valid calls are logged, so a caller cannot make up keys. */
+  /** By operation. The map stays small: only valid calls are logged, so a caller cannot make up keys. */
   readonly #runs = new Map<number, Runs>();
-  /** The arguments of one user may make an operation slow that is fast for all others. */
+  /** By user, because the arguments of one user may make an operation slow that is fast for all others. */
   readonly #userRuns = new WeakMap<Account, Runs>();
   readonly #usages = new Map<Sender, Usage>();
   readonly #total = new Usage();
@@ -91,7 +91,7 @@ export class LogBudget {
     return usage ? count : Math.max(1, count);
   }
 
-  /** For a sender that may append nothing: resolves when an entry in its way has been applied or has failed. */
+  /** Call after {@link countAllowed} has returned 0. Resolves when a blocking entry is applied or fails. */
   whenReleased(sender: Sender): Promise<void> {
     return (this.#usages.get(sender) ?? this.#ofSlowUsers).whenReleased();
   }
@@ -107,7 +107,7 @@ export class LogBudget {
     this.#releaseAfter(applying, { sender, usages, estimatedMs, keys: calls.map(getKey) });
   }
 
-  /** Apart from {@link add}, so that its closures do not keep the arguments of the calls. */
+  /** Separate from {@link add}, so that these closures do not keep the arguments of the calls in memory. */
   #releaseAfter(
     applying: Promise<TimedApplied>,
     entry: { sender: Sender; usages: readonly Usage[]; estimatedMs: number; keys: readonly number[] },

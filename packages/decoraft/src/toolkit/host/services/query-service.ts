@@ -20,12 +20,12 @@ import { maskBug } from './masked-replies.js';
 
 /** How long a read waits for this node to catch up before it fails with `Behind`. */
 const MAX_BEHIND_MS = 1_000;
-/** The part of `maxLeaderlessMs` after which live queries try another node. */
+/** After this fraction of `maxLeaderlessMs` without a leader, live queries try another node. */
 const DOUBT_SHARE = 0.2;
 
-/** The kind of work for the scheduler. */
+/** The name of the `WorkScheduler` queue in which queries wait. */
 const QUERIES = 'queries';
-/** A batch with larger results responds at the end of its slice, so that waiting batches take little memory. */
+/** A batch with more result bytes responds early, rather than hold them while it waits for more time. */
 const MAX_KEPT_BYTES = 65_536;
 
 /** A request with the outcomes of its first queries. */
@@ -40,7 +40,7 @@ interface Batch {
 
 /** Queries answered by a node since its start, by consistency level. */
 export interface ReadCounts extends Readonly<Record<Consistency, number>> {
-  /** Reads for which this node first had to catch up: with the client of a `session` read, or after its start. */
+  /** Reads for which this node first had to catch up: to the index that the client has seen, or after a start. */
   readonly behind: number;
 }
 
@@ -86,7 +86,8 @@ export class QueryService implements Duty {
       outcomes: [],
       bytes: 0,
     };
-    // A forwarded query would run in the turn of the other node, outside of the time of visitors.
+    // A visitor's query always takes the scheduler's queue. If another node has forwarded it, running it at
+    // once would count as that node's work, and bypass the time limit for visitors.
     const needsTurn = call.caller?.account?.isVisitor === true;
     const mayRunNow =
       !fresh && !needsTurn && !node.snapshots.whenRestored() && ports.scheduler.mayRunNow(QUERIES);
@@ -94,7 +95,7 @@ export class QueryService implements Duty {
     return response ?? this.#respondLater(batch, fresh);
   }
 
-  /** A batch that has waited too long for its turns gets the results so far, or `Overloaded`. */
+  /** Runs a batch in the scheduler. After too long a wait, returns the results so far, or throws `Overloaded`. */
   async #respondLater(batch: Batch, fresh: Promise<void> | undefined): Promise<Uint8Array> {
     const { call, node, outcomes } = batch;
     const { scheduler } = this.#host.ports;
@@ -119,7 +120,7 @@ export class QueryService implements Duty {
     }
   }
 
-  /** Runs the next queries of a batch. Returns the response, unless the time has run out first. */
+  /** Runs the next queries of a batch. Returns the response, or `undefined` if the time slice ends first. */
   #runSlice(batch: Batch): Uint8Array | undefined {
     const { call, checkAccess, node, outcomes, request } = batch;
     const { containment, replica, verification } = node;
@@ -130,7 +131,7 @@ export class QueryService implements Duty {
         : replica.query(query, checkAccess);
       outcomes.push(maskBug(node, call, outcome));
       batch.bytes += countOutcomeBytes(outcome);
-      // A small request must not fill the memory with results, or exceed a quota. The client repeats the rest.
+      // Respond early if the results get too large, or the user's quota is spent. The client repeats the rest.
       const mustEnd = batch.bytes >= MAX_PART_BYTES || call.caller?.account?.getDelayMs();
       if (mustEnd || outcomes.length === request.calls.length) break;
       if (this.#host.ports.scheduler.hasTime) continue;
@@ -142,7 +143,7 @@ export class QueryService implements Duty {
 
   #respond({ call, node, outcomes, request }: Batch): Uint8Array {
     const { cluster, leaderAddress, replica, state } = node;
-    // Entries may have been applied between two slices. Later reads of the client must not precede any of these.
+    // The queries may have run at different indexes. Report the newest, so that no later read sees older state.
     const replies = outcomes.map((outcome) => ({ index: replica.visibleIndex, term: state.term, outcome }));
     this.#counts[request.consistency] += replies.length;
     return encodeResponse({ cluster, leaderAddress, replies }, 'query', call.connection.maxResultBytes);
@@ -157,7 +158,7 @@ export class QueryService implements Duty {
     if (node.health.isLagging) throw createLagError(node);
   }
 
-  /** Whether the node has had no leader for longer than an election takes. The others may have one. */
+  /** Whether the node has had no leader for longer than an election takes. Other nodes may have a leader. */
   mayBeCutOff(node: RaftNode): boolean {
     const electionMs = 2 * getElectionTimeoutMs(this.#settings);
     return node.leadership.leaderlessMs > Math.max(electionMs, DOUBT_SHARE * this.#settings.maxLeaderlessMs);
@@ -244,7 +245,7 @@ class WaitingReader implements ReadCaller {
   }
 }
 
-/** A node that has just started finds its leader sooner than a refused client would try again. */
+/** Whether the node has just started. Reads then wait for its leader, which is faster than a client's retry. */
 function awaitsFirstLeader({ reads, state }: RaftNode): boolean {
   return !reads.hasCaughtUp && !state.leader;
 }
@@ -253,7 +254,7 @@ function hasSeen({ replica }: RaftNode, { minIndex }: QueryRequest): boolean {
   return replica.appliedIndex >= minIndex;
 }
 
-/** Indexes of one cluster mean nothing in another. */
+/** Rejects a client that has used another cluster: its `minIndex` means nothing in this one. */
 function assertSameCluster(node: RaftNode, { cluster }: QueryRequest): void {
   if (cluster === 0 || cluster === node.cluster) return;
   const message = 'this node belongs to another cluster than the one the client, or its token, used before';

@@ -38,7 +38,8 @@ export class RaftMessageService {
     if (clocks) node.logClock.receive(message, clocks);
     node.health.receive(addressed);
     node.driver.step(message);
-    // A deposed leader may have applied a call that an operator has skipped since.
+    // `settled` is the index that the sender has applied as leader. Ignore it from a deposed leader, which
+    // may have applied a call that an operator has skipped since.
     if (!settled || message.term < node.state.term) return;
     if (firstRun) node.verification.expect(settled, firstRun);
     node.containment.receiveAnnouncement(settled);
@@ -60,10 +61,7 @@ export class RaftMessageService {
     return NO_BYTES;
   }
 
-  /**
-   * Whether the message comes from a member of this cluster with its registered disk, as far as this node can
-   * tell.
-   */
+  /** Whether the sender, as far as this node can tell, is a member of this cluster with its registered disk. */
   #accepts(node: RaftNode, { cluster, disk, message }: AddressedMessage): boolean {
     const { from } = message;
     if (cluster !== node.cluster) {
@@ -72,7 +70,7 @@ export class RaftMessageService {
       return false;
     }
     if (node.members.isRetired(from)) {
-      // Each move of a placed group removes a member that still runs.
+      // Do not warn in a placed group: each move of a replica removes a member that is still running.
       if (!this.#host.findHosts)
         logRejection(this.#rejections, from, 'ignored a message: its sender was removed from the cluster');
       return false;

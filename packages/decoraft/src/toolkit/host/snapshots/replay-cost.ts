@@ -7,11 +7,11 @@ import type { DivergenceChecker } from './divergence.js';
 
 /** The number of positions within `snapshotBytes` at which {@link AppliedBytes} records the size of the log. */
 const MARKS_PER_SNAPSHOT = 64;
-/** Ten times the time that a snapshot takes to encode a byte. */
+/** The apply time that makes a snapshot due, per byte of state: ten times the time to encode that byte. */
 const APPLY_MS_PER_BYTE = 400 / 2 ** 20;
 /**
- * The time spent applying makes a snapshot due at most this often, because each causes a flush and compactions of the
- * rows. A higher `snapshotApplyMs` would instead let every group of a node collect that much to replay.
+ * Apply time alone makes a snapshot due at most this often, because each snapshot flushes and compacts the
+ * rows. Raising `snapshotApplyMs` instead would let every group of a node build up that much replay time.
  */
 const MIN_INTERVAL_MS = 10_000;
 
@@ -28,10 +28,9 @@ export interface ReplayCostOptions {
 
 /** Measures the log after the newest snapshot, which a restart would replay: in commands, in bytes and in time. */
 export class ReplayCost {
-  /** The sizes of the applied entries. */
   readonly bytes: AppliedBytes;
   readonly #options: ReplayCostOptions;
-  /** The commands that followed another one in their entry, since the latest snapshot began. */
+  /** The commands since the latest snapshot began, without the first command of each entry. */
   #batchedCommands = 0;
   /** The batched commands that the snapshot in progress covers. They count again if it fails. */
   #coveredCommands = 0;
@@ -73,20 +72,20 @@ export class ReplayCost {
     return this.#applyMs >= this.#options.settings.snapshotApplyMs;
   }
 
-  /** The average between the last two snapshots. */
+  /** The average over the entries between the last two snapshots. */
   get commandsPerEntry(): number {
     return this.#commandsPerEntry;
   }
 
-  /** The size of the state without its rows, if every byte of the log since the last snapshot has added to it. */
+  /** Upper bound of the state's size without its rows: assumes that each byte logged since the snapshot stays. */
   get maxStateBytes(): number {
     const { group, log } = this.#options;
     return group.snapshotBytes + this.bytes.since(getSnapshotIndex(log));
   }
 
   /**
-   * Returns the size of the log since the snapshot at `index`, where 1 makes the next snapshot due. The interval
-   * grows with the state, so that the cost of snapshots per command is constant (thesis §5.1.2).
+   * Returns the replay cost of the log since the snapshot at `index`, as a fraction: at 1, a snapshot is due.
+   * The interval grows with the state, so that the cost of snapshots per command is constant (thesis §5.1.2).
    */
   getProgress(index: number): number {
     const { checker, clock, group, settings } = this.#options;
@@ -104,7 +103,6 @@ export class ReplayCost {
   }
 }
 
-/** Returns the index of the newest snapshot; 0 if there is none. */
 export function getSnapshotIndex(log: LogStore): number {
   return log.snapshot()?.index ?? 0;
 }

@@ -4,11 +4,11 @@
  * The same log should give the same state. But a call may depend on something that is not in the log, such as a
  * variable of a kept library or the version of Node.js. So every repeated run of a call is compared with its first:
  *
- * 1. **The leader publishes its digest** of the calls so far, wherever it names its applied index: in its entries and
- *    in its messages. An idle leader appends an entry for that purpose.
+ * 1. **The leader publishes its digest,** a hash of the calls so far, together with its applied index: in its
+ *    entries and in its messages. An idle leader appends an entry for that purpose.
  * 2. **Every replica compares its own digest** when it reaches that index: see `digest-check.ts`.
  * 3. **The first run is right,** because clients have received its results. A replica that differs has *diverged*. It
- *    applies nothing and answers no call, but still votes and stores entries. If it is elected, it only hands over.
+ *    applies nothing and answers no call, but still votes and stores entries. If elected, it passes leadership on.
  * 4. **A diverged replica copies the state of a member that has not diverged:** see `state-fetcher.ts`. If there is no
  *    such member, the group waits until an operator accepts the state that was right for longest.
  *
@@ -19,8 +19,8 @@
  * 6. **The majority is also right if a call has differed because it has read another value:** see `read-trace.ts`.
  * 7. **A state is compared before it is copied,** and none is copied during a dispute: see `copy-guard.ts`.
  *
- * `docs/contributing/containment.md` shows why verdicts stay safe. `docs/operations/faults.md` lists what the
- * comparison cannot see.
+ * `docs/contributing/containment.md` shows why verdicts (entries that fail a call) stay safe.
+ * `docs/operations/faults.md` lists what the comparison cannot see.
  */
 import { createRefusal, DecoraftError, type Logger } from '../../base/index.js';
 import {
@@ -43,7 +43,7 @@ import { hasProposal } from '../containment/settlement.js';
 import { ComparisonReader } from './comparison-reader.js';
 import { DigestCheck, OWN_ENGINE } from './digest-check.js';
 
-/** The damaged value precedes the first call that differs, so the later reads matter less. */
+/** Only the earliest suspect reads are listed: a damaged value precedes the first call that differs. */
 const MAX_SUSPECT_READS = 20_000;
 
 interface VerificationOptions {
@@ -63,22 +63,24 @@ interface VerificationOptions {
 const isSwitch = (entry: Entry): boolean =>
   hasProposal(entry) && readLeaderKind(entry.data) === 'agree-machines';
 
-/** Decides whether the state of one node is the acknowledged one. */
+/** Decides whether the state of this node matches the results that clients have received. */
 export class Verification {
-  /** The latest divergence of this process. It stays after its end, for operators. */
+  /** The latest divergence of this process. It is kept after it is resolved, for operators. */
   divergence: Divergence | undefined;
-  /** Describes the latest divergence of this node, or of a member that was rejected or has requested its state. */
+  /** Describes the latest known divergence: of this node, a rejected member, or one that requested a copy. */
   report: string | undefined;
   /** A replay may be unable to pass this entry, because a member has diverged before it. 0 if none has. */
   unrepeatableIndex = 0;
-  /** The last entry that has rejected the state of this node; 0 if none has. Its earlier snapshots may be damaged. */
+  /** The last entry that declared this node's state wrong; 0 if none. Earlier snapshots may be damaged. */
   rejectedIndex = 0;
-  /** The same for any member. No rejected state reaches that entry, so it is the lowest index of a safe copy. */
+  /**
+   * The last entry that declared any member's state wrong. A wrong state never reaches that entry, so this is
+   * the lowest index at which a copy is safe.
+   */
   minCopyIndex = 0;
   readonly #reader: ComparisonReader;
   readonly #options: VerificationOptions;
   readonly #check: DigestCheck;
-  /** See {@link whenProgressed}. */
   #progress: PromiseWithResolvers<void> | undefined;
   #digestAtLastTick = 0;
   #logging: Promise<unknown> | undefined;
@@ -95,7 +97,7 @@ export class Verification {
 
   // The first run
 
-  /** The digest that this node publishes. A new leader has none until it has matched those of its predecessors. */
+  /** The digest that this node publishes as leader; none until it has matched the digests of earlier leaders. */
   get firstRun(): FirstRun | undefined {
     const { containment, node } = this.#options;
     const { replica } = node;
@@ -103,7 +105,7 @@ export class Verification {
     return { digest: replica.digest.value, engine: OWN_ENGINE };
   }
 
-  /** Must be called on every tick. Under load, the entries of clients carry the digest. */
+  /** Must be called on every tick. Logs the digest when idle; under load, the entries of clients carry it. */
   tick(): void {
     const { value } = this.#options.node.replica.digest;
     if (value === this.#digestAtLastTick && !this.#logging) void this.logDigest();
@@ -115,7 +117,7 @@ export class Verification {
   logDigest(): Promise<unknown> | undefined {
     const { node, proposeOwn } = this.#options;
     if (node.replica.digest.value === this.#check.loggedDigest || !this.firstRun) return undefined;
-    // The entry in flight may have a digest from before the latest calls.
+    // The entry in flight may have a digest from before the latest calls, so check again after it.
     if (this.#logging) return this.#logging.then(() => this.#logging ?? this.logDigest());
     this.#logging = proposeOwn({ kind: 'advance-time' })
       .catch(() => undefined)
@@ -135,7 +137,7 @@ export class Verification {
     if (this.hasDiverged && entries.some(isSwitch)) this.#options.onSwitchSkipped();
   }
 
-  /** Takes the digest from a message of the leader. */
+  /** Records the leader's digest at `index`, from a Raft message, to compare it with this node's digest. */
   expect(index: number, firstRun: FirstRun): void {
     this.#check.expect(index, firstRun);
     this.#update();
@@ -157,8 +159,8 @@ export class Verification {
   }
 
   /**
-   * Resolves when no known first run can contradict the state at `index`. A snapshot waits for that, because it
-   * replaces the entries from which a restart could still compute the right state.
+   * Resolves when no digest received from a leader can still contradict the state at `index`. A snapshot
+   * waits for that, because it replaces the entries from which a restart could compute the right state.
    *
    * @throws DecoraftError `Cancelled` if this node has diverged or stopped.
    */
@@ -191,7 +193,7 @@ export class Verification {
 
   // Damage
 
-  /** As of the last committed entry that this node has read. */
+  /** The comparisons of the replicas' states, as of the last committed entry that this node has read. */
   get comparisons(): Comparisons {
     return this.#reader.comparisons;
   }
@@ -216,7 +218,7 @@ export class Verification {
     return this.#options.node.replica.appliedIndex < this.rejectedIndex;
   }
 
-  /** Lists what the calls that may have differed have read here. */
+  /** Lists the values that commands have read on this node since its digest last matched the leader's. */
   listSuspectReads(): readonly StateRead[] {
     if (this.isRejected) return [];
     return [...this.#options.node.replica.digest.reads.list(this.#check.equalIndex)].slice(
@@ -225,11 +227,11 @@ export class Verification {
     );
   }
 
-  /** Returns the value that this node has found in place of a leader's read; `undefined` if it cannot tell yet. */
+  /** Returns the hash of the value that this node saw for the same read as the leader; `undefined` if unknown. */
   findReadValue(read: StateRead): number | undefined {
     const { equalIndex, startIndex } = this.#check;
     if (read.index <= startIndex) return undefined;
-    // Under load, the trace of a node that has continued may have dropped the read.
+    // Under load, the trace may have dropped the read. If the digests agreed there, use the leader's value.
     const hasAgreed = read.index <= equalIndex;
     return this.#options.node.replica.digest.reads.findValue(read) ?? (hasAgreed ? read.value : undefined);
   }
@@ -252,7 +254,7 @@ export class Verification {
     this.#check.discard(since, index);
     this.noteUnrepeatable(index);
     this.minCopyIndex = index;
-    // A copy that is being installed may come from a rejected member.
+    // A node that is installing a copy counts as rejected too: the copy may come from a rejected member.
     if (nodes.includes(node.id) || (this.hasDiverged && isRestoring())) {
       this.rejectedIndex = index;
       this.#diverge({ index: since, description, rightIndex: 0 });
@@ -289,7 +291,7 @@ export class Verification {
     if (refusal) throw refusal;
   }
 
-  /** Takes the state of this node out of service, until another one replaces it. */
+  /** Stops serving the state of this node, until a copy from another member replaces it. */
   #diverge({ description, index, rightIndex }: Omit<Divergence, 'isResolved'>): void {
     const { logger, node, onChange } = this.#options;
     this.divergence = { index, description, rightIndex, isResolved: false };
@@ -299,18 +301,16 @@ export class Verification {
     this.#wake();
   }
 
-  /** Makes the state of this node the right one. It must be the elected leader, and have read all earlier entries. */
+  /** Declares this node's state right. The node must be the elected leader, and have read all earlier entries. */
   accept(): void {
     this.#check.accept();
     this.#resolve('continues with its own state, which an operator has accepted');
   }
 
-  /** Sets {@link report}. */
   noteReport(member: string, description: string): void {
     this.report = `node ${getNodeName(member)} had diverged: ${description}`;
   }
 
-  /** Raises {@link unrepeatableIndex}. */
   noteUnrepeatable(index: number): void {
     this.unrepeatableIndex = Math.max(this.unrepeatableIndex, index);
   }

@@ -64,14 +64,9 @@ export interface SecurityOptions extends AccessRules {
    * Default: `DECORAFT_SECRET`, unless `tls.ca` is set.
    */
   readonly secret?: ClusterSecret | undefined;
-  /**
-   * With `secret`: a public `cert` and `key` for browsers. With `ca`: own certificates in place of a secret.
-   */
+  /** With `secret`: a public `cert` and `key` for browsers. With `ca`: own certificates in place of a secret. */
   readonly tls?: TlsFiles | undefined;
-  /**
-   * Accepts further clients: those with a token of an OpenID Connect provider, or those that a function
-   * identifies.
-   */
+  /** Accepts further clients: those with an OpenID Connect token, or those that a function identifies. */
   readonly auth?: OpenIdOptions | Authenticate | undefined;
   /**
    * Called for each new connection of a client, and every second for each open one. Must be synchronous and
@@ -87,10 +82,7 @@ export interface SecurityOptions extends AccessRules {
    *   without a signed token, for `actAs`, and for sessions, which outlive tokens.
    */
   readonly isRevoked?: ((principal: Principal, token: TokenInfo | undefined) => boolean) | undefined;
-  /**
-   * The limits of each principal without the role `decoraft:admin`: see `Quotas`. Use the same ones on all
-   * nodes.
-   */
+  /** The limits of each principal without the role `decoraft:admin`: see `Quotas`. Use the same on all nodes. */
   readonly quotas?: QuotasOption | undefined;
   /**
    * Admits callers without a token or certificate as visitors (anonymous users), who can only call queries with the
@@ -138,7 +130,7 @@ export function checkSecurityOptions(options: SecurityOptions): void {
 
 /** Identifies the clients of one server, whatever their transport. */
 export class Authenticator {
-  /** The checks that apply in addition to the option `isRevoked`, by the group that has their data. */
+  /** Revocation checks in addition to the option `isRevoked`, keyed by the group that stores their data. */
   readonly revocations = new Map<string, NonNullable<SecurityOptions['isRevoked']>>();
   readonly #options: SecurityOptions;
   readonly #keys: readonly ClusterKeys[];
@@ -164,7 +156,9 @@ export class Authenticator {
   }
 
   /**
-   * @throws DecoraftError `Unauthenticated`; `Unavailable` if `auth`, its provider or `isRevoked` fails. Both are logged.
+   * Identifies a client, and logs each refusal.
+   *
+   * @throws DecoraftError `Unauthenticated`; `Unavailable` if `auth`, its provider or `isRevoked` fails.
    */
   async authenticate(proof: Proof): Promise<Identity> {
     try {
@@ -288,7 +282,8 @@ export class Authenticator {
   }
 
   /**
-   * Errors of the user's function may quote the token or internals, and the client is not authenticated yet.
+   * Logs an error of `auth`, and does not pass it on: its text may quote the token or internals, and the
+   * client is not authenticated yet.
    */
   async #callAuth(auth: Authenticate, credentials: Credentials): Promise<Claims | undefined> {
     const { remoteAddress, token } = credentials;
@@ -307,9 +302,7 @@ export class Authenticator {
   }
 }
 
-/**
- * Returns the identity of a node or an administrator. Other certificates of the same authority are neither.
- */
+/** Returns the identity if the certificate names a node or an administrator; `undefined` for any other. */
 function findReservedIdentity({ uris }: VerifiedCertificate): Identity | undefined {
   for (const uri of uris) {
     const [, kind, encoded] = /^decoraft:\/\/(cluster|admin)\/([^/]+)$/.exec(uri) ?? [];

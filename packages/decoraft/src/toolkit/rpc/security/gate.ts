@@ -1,12 +1,15 @@
 /**
  * # The gate
  *
- * Sockets, HTTP requests and forwarded calls take the same steps. Each needs the result of the one before,
- * and a handler or an HTTP body is only reached with that of the last.
+ * Sockets, HTTP requests and forwarded calls take the same steps. Each step needs the result of the previous
+ * one, and only the result of the last step leads to a handler or an HTTP body.
  *
- * 1. `Seats.take` seats a connection, as a stranger that a newer one may displace. Public routes end here.
- * 2. {@link Gate.identify} verifies its credentials and counts it. {@link IdentifiedConnection.review} repeats the check.
- * 3. {@link IdentifiedConnection.begin} counts a request; one that a node or backend sends for a user, for that user.
+ * 1. `Seats.take` gives a connection a *seat*: one of the `maxConnections` slots. Until the caller is
+ *    identified, a newer connection may take that seat. Public routes end here.
+ * 2. {@link Gate.identify} verifies the credentials, and counts the connection.
+ *    {@link IdentifiedConnection.review} repeats the check.
+ * 3. {@link IdentifiedConnection.begin} counts a request. If a node or backend sends it for a user, it counts
+ *    for that user.
  * 4. {@link Pass.admit} checks the permission, and only then reads the arguments, within the user's quotas.
  *
  * A request to a group is a batch. The group passes each call in it to `Caller.checkAccess`, as step 4 does.
@@ -31,14 +34,13 @@ import { type Seat, Seats } from './seats.js';
 
 /** An estimate of the work to verify a token. */
 const IDENTIFY_WORK_MS = 2;
-/** Bounds the memory of strangers while `auth` is slow. */
+/** The most connections that may await authentication at once. Bounds their memory while `auth` is slow. */
 const MAX_IDENTIFYING = 1_000;
-/** The function `auth` runs again after this many reviews, and has as many to respond. */
+/** `auth` runs again after this many calls of `review`, one per second, and must respond within as many more. */
 const REVIEWS_PER_LOOKUP = 5;
-/** After this time without a review, a request is checked by itself. */
+/** If `review` has not checked a connection for this long, its next request checks expiry and revocation. */
 const MAX_REVIEW_AGE_MS = 1_500;
 
-/** The entrance of one server. */
 export class Gate {
   readonly seats: Seats;
   /** `undefined` if the server accepts every client. */
@@ -48,7 +50,7 @@ export class Gate {
   readonly clock: Clock;
   /** The total of {@link Pass.hold} for callers without an account. */
   trustedBytes = 0;
-  /** The oldest first. */
+  /** The connections that await authentication, the oldest first. */
   readonly #identifying = new Set<Seat>();
 
   constructor(authenticator: Authenticator | undefined, accounts: Accounts, limits: RpcLimits, clock: Clock) {
@@ -83,14 +85,13 @@ export class Gate {
 export class IdentifiedConnection {
   /** `undefined` on a server without authentication. */
   readonly caller: AuthenticatedCaller | undefined;
-  /** The limits of this connection. */
   readonly limits: RpcLimits;
   /** Must be called once, when the connection has closed. */
   readonly leave: () => void;
   readonly #gate: Gate;
   #proof: Proof;
   #identity: Identity | undefined;
-  /** Since the last verification. */
+  /** The calls of {@link review} since the credentials were last verified. */
   #reviews = 0;
   #reviewedAtMs: number;
   #refusal: string | undefined;
@@ -134,7 +135,10 @@ export class IdentifiedConnection {
     return reason;
   }
 
-  /** A process that was frozen reads its sockets before its timers fire, so a revoked user's request comes first. */
+  /**
+   * Checks the caller if {@link review} is overdue. After a freeze, a process reads its sockets before its
+   * timers fire, and would otherwise serve the request of a revoked user.
+   */
   #catchUpOnReview(): void {
     if (!this.#identity || this.#gate.clock.monotonicMs() - this.#reviewedAtMs <= MAX_REVIEW_AGE_MS) return;
     const reason = this.#findEnd(this.#identity);
@@ -155,18 +159,18 @@ export class IdentifiedConnection {
     }
     if (!caller || caller === this.caller) return new Pass(this.#gate, caller);
     const isActing = caller.node === undefined;
-    // A forwarded request has already waited on the first node.
+    // A forwarded request does not wait for its user's quota: it has already waited on the first node.
     const refusal = isActing ? this.findRevocation(caller) : findWorkRefusal(caller.account, 0);
     if (refusal) throw refusal;
     return new Pass(this.#gate, caller, isActing);
   }
 
-  /** Checks the user that this backend has named, like `Authenticator.findRevocation`. */
+  /** Returns an error if the user that this backend acts for is revoked: see `Authenticator.findRevocation`. */
   findRevocation({ principal }: AuthenticatedCaller): DecoraftError | undefined {
     return this.#gate.authenticator!.findRevocation(toHolder(principal));
   }
 
-  /** Finds an API key that was deleted, or has lost a role. */
+  /** Calls `auth` again, to notice an API key that was deleted or has lost a role. */
   async #lookUp(): Promise<void> {
     try {
       if (!(await this.#verify(this.#proof))) this.#refusal = 'the ID or roles have changed; connect again';
@@ -186,7 +190,7 @@ export class IdentifiedConnection {
   }
 }
 
-/** Without authentication, clients and nodes look the same. */
+/** Whether the caller is known not to be a node. Without authentication, clients and nodes look the same. */
 function isClient(caller: AuthenticatedCaller | undefined): boolean {
   return caller !== undefined && caller.node === undefined;
 }
@@ -199,18 +203,18 @@ export function findWorkRefusal(account: Account | undefined, maxWaitMs: number)
   return new DecoraftError('Overloaded', message, { data: { quota: 'workMs', retryAfterMs } });
 }
 
-/** The permission to receive arguments. */
+/** The size limit and the memory accounting for arguments that have yet to arrive. */
 export interface Intake {
   readonly maxBytes: number;
   /** See {@link Pass.hold}. */
   hold(bytes: number): void;
 }
 
-/** A counted request, with all that it holds. */
+/** One request in flight, with the quotas and the memory that it holds until {@link Pass.end}. */
 export class Pass {
   readonly caller: AuthenticatedCaller | undefined;
   readonly account: Account | undefined;
-  /** Whether a backend acts as {@link caller}. The request is then paced on its own, not with its connection. */
+  /** Whether a backend acts as {@link caller}. The user's quota then delays this request, not the connection. */
   readonly isActing: boolean;
   readonly #gate: Gate;
   #heldBytes = 0;
@@ -226,7 +230,7 @@ export class Pass {
     this.account?.acquire('calls');
   }
 
-  /** Counts the socket of a request that has one to itself. @throws DecoraftError `Overloaded` */
+  /** Counts a socket that only this request uses as the caller's connection. @throws DecoraftError `Overloaded` */
   occupy(seat: Seat): void {
     this.#releaseSeat = this.#gate.seats.claim(seat, this.account, isClient(this.caller));
   }
@@ -236,13 +240,14 @@ export class Pass {
     let args: readonly unknown[] | undefined;
     const readOnce = () => (args ??= this.decode(readArguments));
     this.caller?.checkAccess(access, name, readOnce);
-    // The other two kinds of access are those of batches.
+    // Decode a user's arguments now, within its quotas. Skip built-in methods, which have a string as
+    // `access`: a batch, for example, checks each of its calls later.
     if (this.account && typeof access !== 'string') readOnce();
   }
 
   /**
-   * Checks the roles for a call whose arguments have not arrived. It must then travel over the caller's
-   * connection, which applies the remaining rules.
+   * Checks only the roles, for a call whose arguments have not arrived. The complete call must then be sent
+   * over the caller's connection, which applies the remaining rules.
    *
    * @throws DecoraftError `PermissionDenied`
    */
@@ -254,7 +259,7 @@ export class Pass {
   }
 
   /**
-   * Decodes input within the quotas of a user, and holds its size in the heap.
+   * Decodes input within the quotas of a user, and counts its size in the heap with {@link hold}.
    *
    * @throws DecoraftError `InvalidArgument`, `Overloaded`
    */
@@ -267,7 +272,7 @@ export class Pass {
     return result;
   }
 
-  /** Runs synchronous work in the user's turn, as soon as its quota allows. */
+  /** Runs synchronous work through the scheduler, as soon as the user's quota allows. */
   work<Result>(work: () => Result): Result | Promise<Result> {
     return this.account ? this.account.runWhenReady(work) : work();
   }
