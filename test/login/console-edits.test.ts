@@ -53,6 +53,7 @@ it('refuses a value of another type, and a text that is not an address', async (
     await expect(edit(key, 'email', json)).rejects.toThrow('must be an address');
   await edit(key, 'emailVerified', 'true');
   await edit(key, 'banned', 'null');
+  expect(await authRecords.get(key).read()).not.toHaveProperty('banned');
 });
 
 it('refuses an address that another user has, or that Better Auth would not find', async () => {

@@ -140,6 +140,8 @@ function defineTests({ hasProxy }: { hasProxy: boolean }): void {
     await user.see('10.0.0.7:80');
     await fill('[type=search]', '10.0.0.8');
     await user.see('Nothing matches. This list is searched by member, address or group.');
+    await fill('[type=search]', 'WORKERS');
+    await user.see('10.0.0.7:80');
     await fill('[type=search]', '10.0.0.7');
     await user.see('10.0.0.7:80');
     worker.kill('SIGKILL');
@@ -189,6 +191,21 @@ function defineTests({ hasProxy }: { hasProxy: boolean }): void {
     await user.waitFor(`!document.querySelector('dialog')`);
     await user.click('Edit…');
     expect(await user.waitFor(`document.querySelector('textarea').value`)).toBe('5');
+  });
+
+  it('an edit cannot be closed before its outcome is known', async () => {
+    await getTab('pending').add('tea', 3);
+    await open('dashboard/main/decoraft.data/tabs/pending/items/tea/cents');
+    await user.click('Edit…');
+    await fill('textarea', '"five"');
+    gate.losesReplies = true;
+    onTestFinished(() => gate.cut());
+    await user.click('Save');
+    await user.see('Waiting for the leader');
+    for (let count = 0; count < 3; count++) await user.press('Escape');
+    await user.page.evaluate(`document.querySelector('dialog footer button').click()`);
+    gate.cut();
+    await user.see('must be a number');
   });
 
   it('opens at /console/ too', async () => {

@@ -108,7 +108,7 @@ interface DialogProps extends Parent {
   readonly onClose: () => void;
   /** Whether the change cannot be undone. */
   readonly isFinal?: boolean;
-  /** A change to confirm. The dialog closes when it succeeds, and shows its error otherwise. */
+  /** A change to confirm. The dialog stays open until that has ended, and shows its error if it fails. */
   readonly action?: readonly [label: string, run: () => Promise<unknown>];
 }
 
@@ -124,12 +124,12 @@ export function Dialog({ action, children, isFinal, onClose, title }: DialogProp
     if (!result.error) dialog.current?.close();
   };
   return (
-    <dialog ref={dialog} onClose={onClose} aria-label={title}>
+    <dialog ref={dialog} onClose={onClose} aria-label={title} closedby={state.isPending && 'none'}>
       <h2>{title}</h2>
       {children}
       <footer>
-        <button onClick={() => dialog.current?.close()}>
-          {action && !state.isPending ? 'Cancel' : 'Close'}
+        <button disabled={state.isPending} onClick={() => dialog.current?.close()}>
+          {action ? 'Cancel' : 'Close'}
         </button>
         {action && (
           <button

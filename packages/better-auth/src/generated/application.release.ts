@@ -6,7 +6,7 @@ import { Application } from 'decoraft/generated/server';
 import { read as release3_bda7d92de30b } from '../releases/0003-bda7d92de30b.release.js';
 import { read as release7_88b292dbeee6 } from '../releases/0007-88b292dbeee6.release.js';
 import { read as release8_b60485680dbe } from '../releases/0008-b60485680dbe.release.js';
-import { read as release9_907738b1b790 } from '../releases/0009-907738b1b790.release.js';
+import { read as release10_e8ab2176755a } from '../releases/0010-e8ab2176755a.release.js';
 import { read as part_7a7ea300cc78 } from '../releases/parts/auth-change-class.7a7ea300cc78.release.js';
 import { read as part_be257848eb51 } from '../releases/parts/auth-change-class.be257848eb51.release.js';
 import { read as part_55ae4cb2afcb } from '../releases/parts/auth-change-machine-ts.55ae4cb2afcb.release.js';
@@ -16,8 +16,9 @@ import { read as part_dd1f06c53d32 } from '../releases/parts/auth-member-class.d
 import { read as part_b3b273540281 } from '../releases/parts/auth-member-machine-ts.b3b273540281.release.js';
 import { read as part_2544ce6593e6 } from '../releases/parts/auth-record-class.2544ce6593e6.release.js';
 import { read as part_30a9277e6610 } from '../releases/parts/auth-record-class.30a9277e6610.release.js';
-import { read as part_9d83eba50da2 } from '../releases/parts/auth-record-class.9d83eba50da2.release.js';
+import { read as part_c1a2defe2317 } from '../releases/parts/auth-record-class.c1a2defe2317.release.js';
 import { read as part_408315c58c1f } from '../releases/parts/auth-record-machine-ts.408315c58c1f.release.js';
+import { read as part_73b899b6224b } from '../releases/parts/auth-record-machine-ts.73b899b6224b.release.js';
 import { read as part_e455f4417806 } from '../releases/parts/auth-record-machine-ts.e455f4417806.release.js';
 import { read as part_40211d047189 } from '../releases/parts/auth-store-class.40211d047189.release.js';
 import { read as part_4ba0c47c526b } from '../releases/parts/auth-store-class.4ba0c47c526b.release.js';
@@ -28,7 +29,7 @@ import { read as part_32dc22710b76 } from '../releases/parts/auth-store-machine-
 import { read as part_551535168339 } from '../releases/parts/auth-store-machine-ts.551535168339.release.js';
 import { read as part_2bb56a214eac } from '../releases/parts/constraints-ts.2bb56a214eac.release.js';
 import { read as part_9e3cda02359f } from '../releases/parts/constraints-ts.9e3cda02359f.release.js';
-import { read as part_b98298b119d3 } from '../releases/parts/constraints-ts.b98298b119d3.release.js';
+import { read as part_aad9d6dab4ff } from '../releases/parts/constraints-ts.aad9d6dab4ff.release.js';
 import { read as part_1145f93a5be0 } from '../releases/parts/keys-ts.1145f93a5be0.release.js';
 import { read as part_37a3b0da524f } from '../releases/parts/keys-ts.37a3b0da524f.release.js';
 import { read as part_10eef68cd86d } from '../releases/parts/limits-ts.10eef68cd86d.release.js';
@@ -40,8 +41,8 @@ import { read as part_1482ee073186 } from '../releases/parts/search-ts.1482ee073
 
 export const application: Application = new Application({
   name: '@decoraft/better-auth',
-  id: '907738b1b790',
-  number: 9,
+  id: 'e8ab2176755a',
+  number: 10,
   externals: {
     'decoraft': external0,
     'decoraft/generated/server': external1,
@@ -50,7 +51,7 @@ export const application: Application = new Application({
     release3_bda7d92de30b,
     release7_88b292dbeee6,
     release8_b60485680dbe,
-    release9_907738b1b790,
+    release10_e8ab2176755a,
   ],
   parts: {
     '3593755420d4': part_3593755420d4,
@@ -80,8 +81,9 @@ export const application: Application = new Application({
     '55ec1079ddad': part_55ec1079ddad,
     '04f8ad6d871c': part_04f8ad6d871c,
     'be257848eb51': part_be257848eb51,
-    '9d83eba50da2': part_9d83eba50da2,
+    'c1a2defe2317': part_c1a2defe2317,
     '40211d047189': part_40211d047189,
-    'b98298b119d3': part_b98298b119d3,
+    'aad9d6dab4ff': part_aad9d6dab4ff,
+    '73b899b6224b': part_73b899b6224b,
   },
 });

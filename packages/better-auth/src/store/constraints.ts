@@ -66,10 +66,9 @@ function checkTypes(model: string, before: Fields, after: Fields): void {
     const required = model === 'user' ? USER_TYPES.get(field) : undefined;
     const isFree = required === undefined && (old === null || value === null);
     const expected = required ?? getType(old);
-    if (!isFree && toPlain(value) !== toPlain(old) && getType(value) !== expected)
-      throw new Error(
-        `${model}.${field} must be a ${expected}, got ${JSON.stringify(value)}; correct the value`,
-      );
+    if (isFree || toPlain(value) === toPlain(old) || getType(value) === expected) continue;
+    const remedy = required ? 'correct the value' : 'correct the value, or write null to remove the field';
+    throw new Error(`${model}.${field} must be a ${expected}, got ${JSON.stringify(value)}; ${remedy}`);
   }
 }
 

@@ -135,7 +135,7 @@ function Result({ error, status, value }: Outcome) {
       <h2>
         Result{' '}
         {error ? (
-          <Badge tone="bad">failed</Badge>
+          <Badge tone="bad">{status === 'done' && error.mayHaveHappened ? 'not confirmed' : 'failed'}</Badge>
         ) : (
           status && <Badge tone={isFresh ? 'good' : 'warn'}>{status}</Badge>
         )}

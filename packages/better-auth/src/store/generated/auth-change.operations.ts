@@ -48,7 +48,7 @@ export const AuthChange: typeof Source = defineOperations(Source, TABLE, {
   isBuiltIn: true,
   sources: {
     '../auth-change.machine.ts': '698c3520',
-    '../constraints.ts': 'b3cb099f',
+    '../constraints.ts': '9368c08f',
     '../keys.ts': '7cdd80c8',
     '../records.ts': 'be437fb1',
   },

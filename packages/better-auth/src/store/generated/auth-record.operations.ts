@@ -22,12 +22,12 @@ export const AuthRecord: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   ...application.getFacts('AuthRecord', {
-    id: '404e21b03940',
+    id: 'c22fac1f5b55',
     fingerprint: {
       'command remove': 'e4afffcd26de',
       'command removeIf': '7ca5809a3d73',
       'command renewCopy': 'e8099134bf14',
-      'command save': '61be9cf0f286',
+      'command save': '11ac59e0b13e',
       'command unlink': 'a8bf58e9c8bd',
       'field createdMs': '731e8a229f21',
       'field expiry': 'd25968d3a0f7',
@@ -35,10 +35,10 @@ export const AuthRecord: typeof Source = defineOperations(Source, TABLE, {
       'field links': '17b5f9153100',
       'field model': 'b133ce779030',
       'field unique': '17b5f9153100',
-      hooks: '90d59d642f53',
+      hooks: '7b78ea09d739',
       'index byParent': '5a74b5f96969',
       'index byValue': 'da7356781253',
-      bundle: '0f38bc7689d1',
+      bundle: '67f1cf0de4a2',
     },
     declarations: {
       staysInRoot: true,
@@ -77,8 +77,8 @@ export const AuthRecord: typeof Source = defineOperations(Source, TABLE, {
   ],
   isBuiltIn: true,
   sources: {
-    '../auth-record.machine.ts': '3a9a6eaa',
-    '../constraints.ts': 'b3cb099f',
+    '../auth-record.machine.ts': 'e7d70626',
+    '../constraints.ts': '9368c08f',
     '../keys.ts': '7cdd80c8',
     '../records.ts': 'be437fb1',
   },

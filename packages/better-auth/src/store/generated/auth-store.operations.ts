@@ -88,7 +88,7 @@ export const AuthStore: typeof Source = defineOperations(Source, TABLE, {
   isBuiltIn: true,
   sources: {
     '../auth-store.machine.ts': '9d2e2c41',
-    '../constraints.ts': 'b3cb099f',
+    '../constraints.ts': '9368c08f',
     '../keys.ts': '7cdd80c8',
     '../limits.ts': '2013c751',
     '../plan.ts': '0a25e5fe',

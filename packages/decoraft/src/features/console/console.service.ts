@@ -1,4 +1,4 @@
-import { compareText, DecoraftError, withTimeout } from '../../toolkit/base/index.js';
+import { type Clock, compareText, DecoraftError, withTimeout } from '../../toolkit/base/index.js';
 import { DASHBOARD_SERVICE, findDashboard } from '../../toolkit/dashboard/index.js';
 import {
   describeStaged,
@@ -154,12 +154,12 @@ export class ConsoleService extends RpcService {
   }
 
   /**
-   * Reads the value at a path of the data browser for an edit; `undefined` if the path ends before a field. Needs a
-   * leader, because the value must include the last edit.
+   * Reads the value at a path of the data browser for an edit; `undefined` if the path ends before a field. Waits
+   * up to 2 s for the last edit to arrive. An older value does no harm, because its edit is refused as a conflict.
    */
   @rpc async readValue(group: string, path: readonly string[]): Promise<EditableValue | undefined> {
-    const { node, replica } = this.#getGroup(group);
-    await node?.reads.linearize();
+    const { node, ports, replica } = this.#getGroup(group);
+    if (node) await waitBriefly(ports.clock, node.reads.linearize());
     await node?.snapshots.whenRestored();
     return replica.operator.readValue(path);
   }
@@ -256,10 +256,10 @@ async function probe(
 ): Promise<number | undefined> {
   const id = node?.members.findByName(member.id)?.id ?? member.id;
   if (!node || id === node.id) return replica.appliedIndex;
-  return withTimeout(
-    ports.clock,
-    PROBE_TIMEOUT_MS,
-    node.locator.probe(id),
-    () => new Error('timed out'),
-  ).catch(() => undefined);
+  return waitBriefly(ports.clock, node.locator.probe(id));
+}
+
+/** Returns `undefined` if `work` fails, or takes too long. */
+function waitBriefly<Result>(clock: Clock, work: Promise<Result>): Promise<Result | undefined> {
+  return withTimeout(clock, PROBE_TIMEOUT_MS, work, () => new Error('timed out')).catch(() => undefined);
 }

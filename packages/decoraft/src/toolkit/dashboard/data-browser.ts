@@ -74,7 +74,7 @@ function listMachines(
   { after = '', search }: DashboardRequest,
 ): Page {
   const rows = inspectors
-    .filter(({ name }) => name > after && name.includes(search))
+    .filter(({ name }) => name > after && name.toLowerCase().includes(search.toLowerCase()))
     .map((inspector) => {
       const { className, entities, name } = inspector;
       const sizes = entities?.listKeys('', '').slice(0, SAMPLE_SIZE).map(entities.getBytes) ?? [];
@@ -115,15 +115,15 @@ function showValue(
   { after = '-1', limit, path, search }: DashboardRequest,
 ): Page {
   const size = { title: 'Size', value: formatBytes(reader.estimateBytes(value)) };
-  if (!isContainer(value))
-    return { facts: [size, { title: 'Value', type: 'data', value: value ?? String(value) }] };
+  if (value === null || value === undefined) return { facts: [size, { title: 'Value', value: `${value}` }] };
+  if (!isContainer(value)) return { facts: [size, { title: 'Value', type: 'data', value }] };
   const rows: DashboardRow<AnyMachine>[] = [];
   const first = Number(after) + 1;
   let position = -1;
   for (const [key, part] of reader.listEntries(value)) {
     if (++position < first) continue;
     const name = typeof key === 'object' ? `#${position}` : `${key as string | number}`;
-    if (!name.includes(search)) continue;
+    if (!name.toLowerCase().includes(search.toLowerCase())) continue;
     const values = reader.summarize(name, part);
     if (rows.push({ key: `${position}`, path: [...path, toSegment(key, position)], values }) > limit) break;
   }

@@ -71,8 +71,8 @@ export class ConsoleServiceClient extends ServiceClient {
   }
 
   /**
-   * Reads the value at a path of the data browser for an edit; `undefined` if the path ends before a field. Needs a
-   * leader, because the value must include the last edit.
+   * Reads the value at a path of the data browser for an edit; `undefined` if the path ends before a field. Waits
+   * up to 2 s for the last edit to arrive. An older value does no harm, because its edit is refused as a conflict.
    * @see {@link ConsoleService.readValue}
    */
   readValue(group: string, path: readonly string[]): Promise<EditableValue | undefined> {

@@ -149,9 +149,8 @@ function selectRows<Item>(
   { after = '', limit, search }: DashboardRequest,
 ): { readonly items: readonly Item[]; readonly hasMore: boolean } {
   const getKey = (item: Item): string => getTexts(item)[0];
-  const matching = all.filter(
-    (item) => compareText(getKey(item), after) > 0 && getTexts(item).some((text) => text.includes(search)),
-  );
+  const isFound = (text: string): boolean => text.toLowerCase().includes(search.toLowerCase());
+  const matching = all.filter((item) => compareText(getKey(item), after) > 0 && getTexts(item).some(isFound));
   const sorted = matching.toSorted((left, right) => compareText(getKey(left), getKey(right)));
   return { items: sorted.slice(0, limit), hasMore: sorted.length > limit };
 }
