@@ -216,9 +216,7 @@ export interface CommandOptions<Args extends readonly unknown[]> {
 }
 
 export interface CommandState<Args extends readonly unknown[], Result> {
-  /**
-   * Calls the command; the same function in every render. Ignoring its promise causes no unhandled rejection.
-   */
+  /** Calls the command. Equal in every render. Ignoring its promise causes no unhandled rejection. */
   readonly run: Method<Args, Result>;
   /** Whether any run has not settled yet. */
   readonly isPending: boolean;

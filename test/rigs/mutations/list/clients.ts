@@ -88,8 +88,8 @@ export const CLIENTS: readonly Mutation[] = [
     point: 'C40',
     focus: 'clocks',
     file: 'packages/decoraft/src/toolkit/state-machine/replica/replica-state.ts',
-    find: 'if (time > this.logTime && Number.isFinite(time)) this.logTime = time;',
-    replace: 'if (Number.isFinite(time)) this.logTime = time;',
+    find: 'if (time > this.time && Number.isFinite(time)) this.time = time;',
+    replace: 'if (Number.isFinite(time)) this.time = time;',
   },
   {
     name: 'an event stream skips its first event',

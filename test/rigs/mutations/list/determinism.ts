@@ -76,9 +76,9 @@ export const DETERMINISM: readonly Mutation[] = [
     test: 'packages/decoraft/test/toolkit/state-machine/replica-snapshot.slow.test.ts',
     point: 'C46',
     focus: 'snapshots',
-    file: 'packages/decoraft/src/toolkit/state-machine/replica/replica-core.ts',
-    find: '    this.applied = snapshot.index;\n    this.started = undefined;\n',
-    replace: '    this.applied = Math.max(0, snapshot.index - 1);\n    this.started = undefined;\n',
+    file: 'packages/decoraft/src/toolkit/state-machine/replica/save-restore.ts',
+    find: 'state.appliedIndex = index;',
+    replace: 'state.appliedIndex = Math.max(0, index - 1);',
   },
   {
     name: 'a release uses the time zone of its process',

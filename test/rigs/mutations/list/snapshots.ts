@@ -72,9 +72,9 @@ export const SNAPSHOTS: readonly Mutation[] = [
     test: 'packages/decoraft/test/toolkit/state-machine/replica-snapshot.slow.test.ts',
     point: 'C32',
     focus: 'snapshots',
-    file: 'packages/decoraft/src/toolkit/state-machine/replica/replica-core.ts',
-    find: '    this.calls.isSuspended = false;\n    this.logTime = snapshot.time;\n',
-    replace: '    this.calls.isSuspended = false;\n    this.logTime = 0;\n',
+    file: 'packages/decoraft/src/toolkit/state-machine/replica/save-restore.ts',
+    find: 'state.time = time;',
+    replace: 'state.time = 0 * time;',
   },
   {
     name: 'machines are not restored',

@@ -63,10 +63,7 @@ export interface ServiceTarget {
  * or such an error of the method itself, the call fails with `Indeterminate`, whose `cause` is that error.
  */
 export interface ServiceCaller {
-  /**
-   * Calls a method that returns a single result. A call that sends a stream has no time limit unless
-   * `timeoutMs` is set.
-   */
+  /** Calls a method with a single result. If the call sends a stream, it has no default time limit. */
   call(call: ServiceCall, options?: CallOptions): Promise<unknown>;
   /**
    * Calls a method that returns a stream. Each loop over the result makes its own call when it starts. There

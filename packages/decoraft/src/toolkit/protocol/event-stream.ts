@@ -161,10 +161,7 @@ function readEvent(
   return { kind: 'event', subscription, position, value: reader.bytes() };
 }
 
-/**
- * Joins events that arrive in parts. Create one per stream: a resumed stream repeats an event from its
- * beginning.
- */
+/** Joins the parts of events. Create one per stream, because a resumed stream repeats the whole event. */
 export class EventJoiner {
   readonly #bodies = new Map<SubscriptionId, ByteWriter>();
 

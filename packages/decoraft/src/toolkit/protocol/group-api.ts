@@ -20,10 +20,7 @@ export const GROUP_METHOD = {
   query: 'query',
   /** Server stream, from any node: the results of live queries. See `live-queries.ts`. */
   live: 'live',
-  /**
-   * Unary: changes the queries of a {@link live} stream on the same connection. Returns the errors of refused
-   * ones.
-   */
+  /** Unary: changes the queries of a {@link live} stream on this connection. Returns the refusals. */
   watch: 'watch',
   /** Unary, between servers: returns the number of `live` streams. See `ViewerBalance`. */
   viewers: 'viewers',
@@ -50,10 +47,7 @@ export const GROUP_METHOD = {
   checkMachines: 'check-machines',
   /** Unary, between nodes: returns the definitions that a member runs. */
   activeMachines: 'active-machines',
-  /**
-   * Unary, to the leader: the machines that a joining server must be able to run, as an `agree-machines`
-   * proposal.
-   */
+  /** Unary, to the leader: returns the machines that a joining server must run, as `agree-machines`. */
   joinCheck: 'join-check',
   /** Unary, between servers: exchanges the identities of both, also while they start. */
   identify: 'identify',
@@ -81,10 +75,7 @@ export const GROUP_METHOD = {
   readSnapshot: 'read-snapshot',
 } as const;
 
-/**
- * A key in the metadata of `keepAlive`: the leader responds only after a majority has confirmed that it still
- * leads.
- */
+/** A key in the metadata of `keepAlive`: the leader first confirms its leadership with a majority. */
 export const CONFIRM_SESSION = 'decoraft-confirm-session';
 
 /**

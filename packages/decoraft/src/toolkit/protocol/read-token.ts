@@ -12,10 +12,7 @@ export interface ReadToken {
   readonly index: number;
 }
 
-/**
- * Encodes a token as lower-case hexadecimal text, safe in URLs, headers and cookies. Neither secret nor
- * signed.
- */
+/** Returns lower-case hexadecimal text, safe in URLs, headers and cookies. Neither secret nor signed. */
 export function encodeToken({ cluster, index, service }: ReadToken): string {
   const body = new ByteWriter(24).u8(TOKEN_FORMAT).u32(cluster).u32(service).u53(index).finish();
   return new ByteWriter(24).raw(body).u32(hash32(body)).finish().toHex();

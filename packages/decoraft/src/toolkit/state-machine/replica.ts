@@ -38,6 +38,9 @@ export interface ReplicaOptions extends CoreOptions {
  * semantics: first the parts below, and then the features in the order of their names.
  */
 export class Replica extends ReplicaCore<ReplicaOptions> {
+  // Only an entry or a snapshot may change these two.
+  declare readonly time: number;
+  declare readonly appliedIndex: number;
   readonly access = this.use(new EntityAccess(this));
   readonly keys = this.use(new KeyedCommands(this));
   readonly meters = this.use(new MachineMeters(this));

@@ -125,10 +125,6 @@ export class PendingCommand {
   /** Creates the error for a command that timed out or can no longer receive a reply. */
   createTimeoutError(): DecoraftError {
     const { lastError, mayBeApplied, options, what } = this;
-    if (this.sequence === 0 && !mayBeApplied && lastError?.code !== 'Overloaded') {
-      const message = `${what}: no leader found ${describeTimeLimit(options)}${describeCause(lastError)}; not applied, safe to retry`;
-      return new DecoraftError('Unavailable', message, { cause: lastError });
-    }
     return createCommandError(what, options, { kind: 'timedOut', mayHaveHappened: mayBeApplied, lastError });
   }
 

@@ -2,7 +2,7 @@ import { type ChildGroup, type GroupRoutes, hasSlot, machineId } from '../../pro
 import { type Channel, decodeValue } from '../../rpc/index.js';
 import type { GroupCallContext } from './group-call.js';
 
-/** Returns a split group's routes, as received on a channel. @param root The root's RPC service ID. */
+/** Returns the routes that a channel has received for the split group whose root has the RPC service ID `root`. */
 export function findRoutes({ routes }: Channel, root: number): GroupRoutes | undefined {
   return routes && (decodeValue(routes) as GroupRoutes[]).find(({ service }) => service === root);
 }

@@ -58,10 +58,7 @@ export class PendingProposals {
     return this.#queue.length > 0;
   }
 
-  /**
-   * Queues a proposal. Rejects with `NotLeader` or `Overloaded`; `data.appended` says whether the entry may
-   * be in a log.
-   */
+  /** Rejects with `NotLeader` or `Overloaded`; `data.appended` says whether the entry may be in a log. */
   add(data: Uint8Array): Promise<TimedApplied> {
     const count = this.#queue.length + this.#pending.size;
     if (count > 0 && (count >= this.#maxCount || this.#bytes + data.length > this.#maxBytes)) {

@@ -167,12 +167,8 @@ function checkQuarantine({ sequencer }: Parts): CallCheck {
     const logged = sequencer.getLast(origin, replica.sessions.get(origin.session)?.lastApplied ?? 0);
     for (const [at, call] of getCalls(proposal).slice(0, getCalls(checked).length).entries()) {
       // Skip retries of logged commands: they must receive their original reply.
-      if (
-        origin.sequence + at <= logged ||
-        findings.rejections?.has(call) ||
-        replica.keys.hasKnownKey(call, principal)
-      )
-        continue;
+      if (origin.sequence + at <= logged || findings.rejections?.has(call)) continue;
+      if (replica.keys.hasKnownKey(call, principal)) continue;
       const own = replica.keys.unwrap(getCalls(checked)[at]!);
       // An operator may be correcting the very data that has caused the fault.
       if (own.machine === OPERATOR_MACHINE || own.machine === IMPORT_MACHINE) continue;

@@ -27,10 +27,7 @@ export interface ServerRequest {
   readonly payload: Uint8Array;
   /** Items sent by the caller, for `client-stream` and `bidirectional-stream`. Can be iterated once. */
   readonly payloads?: AsyncIterable<Uint8Array> | undefined;
-  /**
-   * The same object that the handler receives. Interceptors can pass data to the handler in a `WeakMap` keyed
-   * by it.
-   */
+  /** The handler receives this same object, so interceptors can pass it data in a `WeakMap` keyed by it. */
   readonly context: CallContext;
 }
 

@@ -412,15 +412,14 @@ export class Subscriptions {
   }
 
   /** Removes an active subscription. The caller must update its session. */
-  #remove(id: SubscriptionId): Subscription | undefined {
+  #remove(id: SubscriptionId): void {
     const subscription = this.#byId.get(id);
-    if (!subscription) return undefined;
+    if (!subscription) return;
     const { topic } = subscription;
     this.#byId.delete(id);
     this.#count(subscription, -1);
     topic.unsubscribe(subscription);
     if (topic.subscriptions.size === 0) this.#removeTopic(topic);
-    return subscription;
   }
 
   /** Ends the subscriptions that exceed the group's limits of unacknowledged events. */

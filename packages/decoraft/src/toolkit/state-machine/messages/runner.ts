@@ -5,7 +5,6 @@ import type { Timer } from '../timers/timers.js';
 import { isMet } from './capacity.js';
 import { isRange, type Message, type RangeMessage } from '../entry/delivery.js';
 import type { Mailbox } from './mailboxes.js';
-import type { Semantics } from '../semantics/versions.js';
 import type { MessageGroup, Messages } from './messages.js';
 import { Attempts } from './attempts.js';
 
@@ -21,10 +20,6 @@ export class MessageRunner {
     this.#core = core;
     this.#messages = messages;
     this.#attempts = new Attempts(core, messages);
-  }
-
-  get #rules(): Semantics['messages'] {
-    return this.#core.semantics.messages;
   }
 
   /**
@@ -73,7 +68,12 @@ export class MessageRunner {
       this.#messages.noteChange();
     }
     if (this.#messages.state.mailboxes.waiting.size > 0) yield* this.#runWaiting(limit);
-    yield* this.#runReady(Math.min(limit + this.#rules.runsPerAdded * addedCount, this.#rules.maxRuns));
+    yield* this.#runReady(
+      Math.min(
+        limit + this.#core.semantics.messages.runsPerAdded * addedCount,
+        this.#core.semantics.messages.maxRuns,
+      ),
+    );
   }
 
   *#runReady(limit: number): PausableWork {
@@ -90,7 +90,7 @@ export class MessageRunner {
       if (!mailbox || calls.verdictCount > verdictCount) break;
       const { id, message } = mailbox.first;
       const isNew = id > lastIdBefore;
-      if (isNew && message.hops % this.#rules.hopsPerEntry === 0) {
+      if (isNew && message.hops % this.#core.semantics.messages.hopsPerEntry === 0) {
         skippedInARow += 1;
         mailboxes.requeue(mailbox);
       } else {
@@ -212,7 +212,8 @@ export class MessageRunner {
   #getWaitEndMs(mailbox: Mailbox): number {
     const { need } = mailbox;
     if (need.kind === 'full-limit') return need.dueMs;
-    if (need.kind === 'step' && mailbox.blocksOthers) return need.sinceMs + this.#rules.blocking.failsMs;
+    if (need.kind === 'step' && mailbox.blocksOthers)
+      return need.sinceMs + this.#core.semantics.messages.blocking.failsMs;
     if (need.kind !== 'quota') return Infinity;
     const hadMostRoom = need.overdraft >= this.#core.semantics.quotas.stopsAt.cleanup;
     return this.#attempts.getDeadlineMs(mailbox, hadMostRoom ? 'failsMs' : 'overdueMs');

@@ -4,7 +4,6 @@ import {
   DecoraftError,
   hash128,
   InvariantViolation,
-  type LoggedPrincipal,
   type RowDatabase,
 } from '../../base/index.js';
 import {
@@ -23,12 +22,11 @@ import { type Applied, decodeEntry, type LogEntry, toErrorOutcome } from '../ent
 import { Pausable, type PausableWork } from '../entry/pausable.js';
 import type { ReplicaView } from '../snapshot/replica-view.js';
 import { createMissingFeatureError, isOfFeature } from '../sections/sections.js';
-import type { SnapshotReader } from '../snapshot/snapshot-stream.js';
-import { type ReplicaSnapshot } from '../snapshot/snapshot-stream.js';
+import type { ReplicaSnapshot, SnapshotReader } from '../snapshot/snapshot-stream.js';
 import { getNextWorkMs, runDue } from './due-work.js';
 import { executeProposal } from './proposals.js';
 import { type CoreOptions, ReplicaState, type StartedEntry } from './replica-state.js';
-import { beginRestore, createView, installSnapshot, type SnapshotReading } from './save-restore.js';
+import { beginRestore, createView, installSnapshot } from './save-restore.js';
 
 interface RestoreOptions {
   /** The opened files of the snapshot, if its chunks do not include the rows. The replica closes them. */
@@ -44,9 +42,6 @@ const never = (): boolean => false;
  * An invalid call has an error as its outcome. Only an entry that this build cannot decode or run throws.
  */
 export class ReplicaCore<Options extends CoreOptions = CoreOptions> extends ReplicaState<Options> {
-  /** The principal of the entry, while its proposal runs. That principal does not pay for the entry's other work. */
-  #payer: LoggedPrincipal | undefined;
-
   /**
    * The log time at which the next entry has work besides its proposal: a timer fires, or an ended session
    * releases what it holds. Infinity if there is none.
@@ -61,7 +56,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> extends Repl
   /** Skips an entry that belongs to Raft itself. */
   skip(index: number): void {
     this.#assertNext(index);
-    this.applied = index;
+    this.appliedIndex = index;
   }
 
   /**
@@ -82,7 +77,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> extends Repl
   apply(entry: LogEntry, shouldPause = never): Applied | undefined {
     try {
       const { work } = this.started?.index === entry.index ? this.started : this.#start(entry);
-      this.quotas.bill(this.#payer);
+      this.quotas.bill(this.payer);
       const applied = work.resume(() => this.calls.isSuspended || shouldPause());
       this.quotas.bill(undefined);
       if (this.pins.failure) throw this.pins.failure;
@@ -102,7 +97,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> extends Repl
     if (isOfFeature(proposal.kind) && !this.features.entries.has(proposal.kind))
       throw createMissingFeatureError(`entry ${index}`, proposal.kind);
     if (proposal.kind === 'verdict') this.calls.applyVerdict(proposal);
-    this.entryPrincipal = principal;
+    this.principal = principal;
     this.defersWork = defersWork;
     this.advanceTime(time);
     this.cursorKey.maybeCreate(seed);
@@ -137,7 +132,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> extends Repl
 
   #createView({ hasTexts }: { readonly hasTexts: boolean }): ReplicaView {
     // A snapshot covers whole entries, so finish a paused entry first.
-    if (this.applied < this.visibleIndex && !this.started?.work.resume(() => this.calls.isSuspended))
+    if (this.appliedIndex < this.visibleIndex && !this.started?.work.resume(() => this.calls.isSuspended))
       throw new DecoraftError(
         'Cancelled',
         `a call of entry ${this.visibleIndex} is not decided yet; retry later`,
@@ -178,7 +173,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> extends Repl
     const reading = beginRestore(this);
     try {
       reading.reader.push(snapshot);
-      this.#finishRestore(this.#readReplicaSnapshot(reading.reader), reading);
+      installSnapshot(this, this.#readReplicaSnapshot(reading.reader), reading);
     } finally {
       reading.rows.close();
     }
@@ -206,7 +201,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> extends Repl
         }
         await rows.drain();
       }
-      this.#finishRestore(mayRewind ? reader.end() : this.#readReplicaSnapshot(reader), reading);
+      installSnapshot(this, mayRewind ? reader.end() : this.#readReplicaSnapshot(reader), reading);
     } finally {
       rows.close();
     }
@@ -214,23 +209,11 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> extends Repl
 
   #readReplicaSnapshot(reader: SnapshotReader): ReplicaSnapshot {
     const snapshot = reader.end();
-    if (snapshot.index >= this.applied) return snapshot;
+    if (snapshot.index >= this.appliedIndex) return snapshot;
     throw new DecoraftError(
       'InvalidArgument',
-      `the snapshot at index ${snapshot.index} is older than the applied state at index ${this.applied}`,
+      `the snapshot at index ${snapshot.index} is older than the applied state at index ${this.appliedIndex}`,
     );
-  }
-
-  #finishRestore(snapshot: ReplicaSnapshot, reading: SnapshotReading): void {
-    const announce = installSnapshot(this, snapshot, reading);
-    this.applied = snapshot.index;
-    this.started = undefined;
-    this.#payer = undefined;
-    this.calls.isSuspended = false;
-    this.logTime = snapshot.time;
-    announce();
-    for (const feature of this.features.all) feature.restored?.();
-    this.rows.assertHealthy();
   }
 
   /**
@@ -281,8 +264,8 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> extends Repl
   }
 
   #assertNext(index: number): void {
-    if (index !== this.applied + 1)
-      throw new InvariantViolation(`entry ${index} cannot be applied after entry ${this.applied}`);
+    if (index !== this.appliedIndex + 1)
+      throw new InvariantViolation(`entry ${index} cannot be applied after entry ${this.appliedIndex}`);
   }
 
   *#run(entry: LogEntry, proposal: Proposal): PausableWork<Applied> {
@@ -298,15 +281,15 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> extends Repl
     // Run no due work before a switch of releases, which may replace the code that is due.
     const mayRunDue = !this.defersWork && kind !== 'agree-machines';
     if (mayRunDue && this.nextDueMs <= this.time) yield* runDue(this, limit, kind === 'advance-time');
-    this.#payer = this.principal;
-    this.quotas.bill(this.#payer);
+    this.payer = this.principal;
+    this.quotas.bill(this.payer);
     const applied = yield* proposal.kind === 'command'
       ? this.#runBatch(proposal, entry)
       : this.#runProposal(proposal, entry);
-    this.#payer = undefined;
+    this.payer = undefined;
     this.quotas.bill(undefined);
     // If the proposal has called `viewAtEndOfEntry`, that view shows the whole entry: nothing may change after it.
-    const hasEnded = this.applied >= entry.index;
+    const hasEnded = this.appliedIndex >= entry.index;
     const mayRunMessages = wasReady && !hasEnded && !this.defersWork && !this.features.ownership.isFrozen;
     if (mayRunMessages && this.messageRunner.nextDueMs <= this.time) {
       yield* this.messageRunner.runPending(limit);
@@ -317,7 +300,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> extends Repl
   }
 
   #endEntry(index: number): void {
-    this.applied = index;
+    this.appliedIndex = index;
     this.digest.endEntry(index);
   }
 

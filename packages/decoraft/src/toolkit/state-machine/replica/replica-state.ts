@@ -97,8 +97,10 @@ export class ReplicaState<Options extends CoreOptions = CoreOptions> {
   readonly subscriptions: Subscriptions;
   readonly rows: GroupRows;
   readonly proxies: ProxyCache;
-  protected logTime = 0;
-  protected applied = 0;
+  /** The log time: see `CommandContext.time`. */
+  time = 0;
+  /** The index of the last applied entry. */
+  appliedIndex = 0;
   /** The parts of the state that snapshots store under a name, in this order. Features add theirs. */
   readonly sections: Section[] = [
     this.tables.section,
@@ -128,12 +130,14 @@ export class ReplicaState<Options extends CoreOptions = CoreOptions> {
   readonly views = new MachineViews((name, bytes) => this.options.onLargeMachine?.(name, bytes));
   readonly live: LiveResults;
   /** Returns the time for queries, and for rules outside of the log. On a node, it also advances between entries. */
-  readClock = (): number => this.logTime;
+  readClock = (): number => this.time;
 
   // The entry being applied.
   readonly effects = new ApplyEffects();
-  protected started: StartedEntry | undefined;
-  protected entryPrincipal: LoggedPrincipal | undefined;
+  started: StartedEntry | undefined;
+  principal: LoggedPrincipal | undefined;
+  /** The principal, while its proposal runs. It does not pay for the other work of the entry. */
+  payer: LoggedPrincipal | undefined;
   /** See `TimestampedProposal.defersWork`. */
   defersWork = false;
 
@@ -213,29 +217,14 @@ export class ReplicaState<Options extends CoreOptions = CoreOptions> {
     return this.machines.activations.semantics;
   }
 
-  /** The log time: see `CommandContext.time`. */
-  get time(): number {
-    return this.logTime;
-  }
-
   /** Sets the log time, unless it is later already. Only an entry may do so. */
   advanceTime(time: number): void {
-    if (time > this.logTime && Number.isFinite(time)) this.logTime = time;
-  }
-
-  /** The principal of the entry being applied. */
-  get principal(): LoggedPrincipal | undefined {
-    return this.entryPrincipal;
-  }
-
-  /** The index of the last applied entry. */
-  get appliedIndex(): number {
-    return this.applied;
+    if (time > this.time && Number.isFinite(time)) this.time = time;
   }
 
   /** The last entry whose changes a query may see: {@link appliedIndex}, or a paused entry after it. */
   get visibleIndex(): number {
-    return this.started?.index ?? this.applied;
+    return this.started?.index ?? this.appliedIndex;
   }
 
   /** The outcome for the end of a subscription that this group lacks. After a split, another part may have it. */

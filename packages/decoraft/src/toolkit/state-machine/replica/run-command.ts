@@ -90,8 +90,7 @@ export class CommandRunner {
     const command = new Command(this.#core, this.nextPosition(session, principal));
     let outcome: Outcome;
     try {
-      runCommand(command.admitBound(dispatcher.resolve('cmd', call), call.args));
-      const value = this.#reply(command);
+      const value = this.#execute(command.admitBound(dispatcher.resolve('cmd', call), call.args));
       const { ownership } = features;
       const rangeSlots = ownership.hasNeighbours && ownership.findSpreadSlots(listMessages(command));
       outcome = rangeSlots ? { kind: 'value', value, rangeSlots } : { kind: 'value', value };

@@ -9,7 +9,7 @@ import { type ReplicaSnapshot, SnapshotReader } from '../snapshot/snapshot-strea
 import type { ReplicaState } from './replica-state.js';
 
 /** The parts of a snapshot that have arrived. */
-export interface SnapshotReading {
+interface SnapshotReading {
   readonly reader: SnapshotReader;
   readonly chunksBySection: ChunksBySection;
   readonly rows: RowImport;
@@ -60,13 +60,13 @@ export function beginRestore(state: ReplicaState, checkpoint?: RowDatabase): Sna
   return { reader, chunksBySection, rows };
 }
 
-/** Replaces the parts of the state. Returns the function that notifies the machines of that. */
+/** Checks and decodes the whole snapshot first, so that an invalid one changes nothing. */
 export function installSnapshot(
   state: ReplicaState,
   snapshot: ReplicaSnapshot,
   { chunksBySection, rows }: SnapshotReading,
-): () => void {
-  const { index, isHeld, limits, sessions, subscriptions, timers } = snapshot;
+): void {
+  const { index, isHeld, limits, sessions, subscriptions, time, timers } = snapshot;
   const omitted = rows.verify(snapshot.rows, state.rows.omitted !== undefined);
   const machines = decodeMachines(state.machines, snapshot);
   const installSections = decodeSections(state.sections, snapshot, chunksBySection);
@@ -82,5 +82,12 @@ export function installSnapshot(
   state.subscriptions.restore(subscriptions);
   state.subscriptions.localListener?.skipped(state.appliedIndex, index);
   state.timers.restore(timers);
-  return () => machines.announce();
+  state.appliedIndex = index;
+  state.started = undefined;
+  state.payer = undefined;
+  state.calls.isSuspended = false;
+  state.time = time;
+  machines.announce();
+  for (const feature of state.features.all) feature.restored?.();
+  state.rows.assertHealthy();
 }

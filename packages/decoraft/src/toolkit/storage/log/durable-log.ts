@@ -621,10 +621,6 @@ class CommitQueue {
   /** Buffers of the current and the next flush. */
   #records: [RecordBuffer, RecordBuffer] = [new RecordBuffer(), new RecordBuffer()];
 
-  get isEmpty(): boolean {
-    return this.#waiting.length === 0 && !this.#flushing;
-  }
-
   /** The lowest index of all pending entries; infinite if there are none. */
   get lowestIndex(): number {
     let lowest = this.#flushing?.lowestIndex ?? Infinity;

@@ -68,7 +68,7 @@ export class CollectionHandler extends Handler<Collection> {
     const method = (isMap ? MAP_METHODS : SET_METHODS).get(key);
     if (method) return method;
     const value: unknown = Reflect.get(isMap ? Map.prototype : Set.prototype, key, this.proxy);
-    // Generic code, such as `isDeepStrictEqual`, reads the tag before native checks that no proxy passes.
+    // `isDeepStrictEqual` next makes native type checks, which fail on a proxy. So run the call again on the real Map.
     if (key === Symbol.toStringTag || (isReference(value) && !(key in Object.prototype)))
       this.call.demandOriginal(source);
     return value;
