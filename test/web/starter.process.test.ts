@@ -640,7 +640,15 @@ async function openTeam(...titles: string[]) {
   async function callTask(title: string, name: string, ...args: unknown[]): Promise<void> {
     const { key } = (await listTasks()).find((task) => task.title === title)!;
     await using cluster = await connectAs(owner);
-    await cluster.command({ machine: 'tasks', name, operation: stableHash(name), args: [key, ...args] });
+    const call = (method: string, ...all: unknown[]) =>
+      cluster.command({ machine: 'tasks', name: method, operation: stableHash(method), args: all });
+    await call(name, key, ...args);
+    if (name !== 'rename') return;
+    // An open editor hides the new title. A later task shows that the page has received it.
+    await call('create', `${teamId}/marker`, 'Marker');
+    await user.see('Marker');
+    await call('remove', `${teamId}/marker`);
+    await user.waitFor(`!document.body.innerText.includes('Marker')`);
   }
   return { owner, teamId, listSaved, callTask };
 }

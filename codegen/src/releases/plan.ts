@@ -44,7 +44,7 @@ export interface PlanOptions {
   readonly lock: Lock;
   /** All service classes of the project. */
   readonly services: readonly LockedClass[];
-  /** See `GenerateOptions`. */
+  /** Whether to ignore the data that unreleased code may have stored. `GenerateOptions` explains all three flags. */
   readonly resetsLock: boolean;
   readonly repairsMigration: boolean;
   readonly takesNewRules: boolean;

@@ -15,7 +15,7 @@ import { createLoginToken, type Login, resumeLogin } from './tokens.js';
 
 export type { WebServerOptions } from './express-options.js';
 
-/** The routes of Better Auth that need no login, or check a password. */
+/** The routes of Better Auth that need no login. Their requests are queued by the caller's address. */
 const VISITOR_ROUTES = ['sign-up/email', 'sign-in/email', 'request-password-reset', 'reset-password'];
 
 /**

@@ -27,7 +27,7 @@ interface StarterParts {
   readonly getEpoch: () => Epoch;
 }
 
-/** Takes each call of a connection through its steps before the network: the login, interceptors, `actAs` and fences. */
+/** Takes each call of a connection through its steps before the network, such as the login and interceptors. */
 export class CallStarter {
   readonly #parts: StarterParts;
 
@@ -112,7 +112,7 @@ export class CallStarter {
   }
 }
 
-/** Puts the `actAs` user in the metadata. A service call has no session or batch, so needs no new epoch. */
+/** Puts the `actAs` user in the metadata. A service call has no session or batch, so the user needs no `Epoch`. */
 function callServiceAs(user: string, start: StartCall): StartCall {
   return (request, resolvers, epoch) => {
     const options = { ...request.options, metadata: addUser(user, request.options.metadata)! };

@@ -115,7 +115,7 @@ export interface ClusterParts {
   /** The workers of the first connection. Its drain waits for the jobs of all groups, then refuses calls. */
   readonly parentWorkers?: Workers;
   /**
-   * The fences of the first connection: a holder's commands must fail in all groups.
+   * The fences of the first connection. After the loss of a lock, its holder's commands fail in all groups.
    *
    * @internal
    */

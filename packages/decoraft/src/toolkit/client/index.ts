@@ -26,10 +26,10 @@
  *   and `listen.ts` for a callback with its gaps. `ending.ts` reports an end for good.
  * - `fences.ts`: stops the calls of a holder that has lost its lock.
  *
- * The other files at the top are public classes:
+ * The public classes at the top:
  *
  * - `machine-client.ts`, `entity-clients.ts`, `service-client.ts`: the bases of generated clients.
- *   `service-calls.ts` never retries a call. `service-events.ts` fills a subscription from the stream of a service.
+ *   `service-calls.ts` only repeats a call that has not run. `service-events.ts` receives a service's events.
  * - `named-subscription.ts`, with its worker `consumer.ts`: subscriptions that outlive sessions.
  */
 export type { PendingWait, Workers } from '../base/index.js';

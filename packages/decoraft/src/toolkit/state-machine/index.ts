@@ -11,6 +11,7 @@
  * - `fields/`: checks, encodes and rolls back the fields of one machine. Start with `machine-state.ts`.
  *   `proxies/` shows them to the user's code, and `read-only/` keeps queries, rules and indexes from writing.
  * - `semantics/`: the rules and constants by which a log becomes a state, by version. Start with `versions.ts`.
+ * - `modules/`: loads the modules of a release, and resets them after each call. Start with `program.ts`.
  * - `entry/`: the types that describe one log entry while it is applied: its result, its pauses, and its messages.
  * - `sections/`: the named piece of a snapshot in which a part saves its state.
  * - `supervision/`: runs the user's code within the limits of the node, from `user-calls.ts`.
@@ -23,13 +24,13 @@
  * - `instances/`: the instances of one machine, and a method that is bound to them, from `instances.ts`.
  * - `seams/`: declares where features attach.
  * - `registry/`: finds the machines of a group by their IDs, from `machine-registry.ts`.
- * - `messages/`: keeps messages and due timers until they have run, from `messages.ts`.
+ * - `messages/`: keeps and runs messages and due timers, from `messages.ts`. `group-ledger.ts` paces each user.
  * - `snapshot/`: encodes and decodes the whole state, from `replica-view.ts`.
  * - `store/`: all that stays on disk: entities, tables and their indexes.
  * - `transaction/`: runs one `Command` with its nested calls, and stores its changes. Start with `pipeline.ts`.
- * - `replica/`: drives each entry through all of those. `replica-state.ts` assembles them, `replica-core.ts` applies
- *   an entry, and `run-command.ts` and `run-query.ts` run one call.
- * - `features/`: the parts that every group has. They attach to the same seams as the optional ones in `src/features/`.
+ * - `replica/`: drives each entry through all of those. `replica-state.ts` assembles them, and `replica-core.ts`
+ *   applies an entry, with `due-work.ts` and `proposals.ts`. `run-command.ts` and `run-query.ts` run one call.
+ * - `features/`: the parts that every group has. Most attach to the same seams as the optional ones in `src/features/`.
  *   - `keys/`: idempotency keys.
  *   - `rollback/`: chooses the earlier releases to which an operator switches back.
  *   - `removal/`: deletes a machine with its data.

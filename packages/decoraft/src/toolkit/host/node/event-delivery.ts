@@ -60,7 +60,7 @@ interface Delivery {
   isReady: boolean;
   /** Whether the last item included the subscription's newest event, and no event has arrived since. */
   isCaughtUp: boolean;
-  /** The number of the stream item that the client was already awaiting when the unsent events arrived. */
+  /** The stream item that the client was awaiting when the unsent events arrived. It needs no second access check. */
   promptItem: number | undefined;
 }
 

@@ -101,7 +101,7 @@ export type DeliveryFailure =
       readonly kind: 'no-room';
       readonly error: MessageError;
       readonly shortage: Shortage;
-      /** See `Obstacles.nextPayer`. */
+      /** See `ObstructedCommand.nextPayer`. */
       readonly nextPayer?: string | undefined;
     }
   /** The call is invalid, or the method has thrown. */

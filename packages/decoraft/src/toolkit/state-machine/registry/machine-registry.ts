@@ -87,7 +87,7 @@ export class MachineRegistry {
     this.#options = options;
   }
 
-  /** See `ReplicaCore.register`. */
+  /** See `ReplicaState.register`. */
   register(name: string, original: StateMachine): void {
     const instance = this.#selectInstance(original);
     assertRegisteredAsStated(original.constructor, name, isEntities(original));
@@ -222,7 +222,7 @@ export class MachineRegistry {
     return this.staged.of(id)?.table ?? this.activations.of(id);
   }
 
-  /** See `SchedulingGroup.assertNotRemoved`. */
+  /** See `SchedulingGroup.machines`. */
   assertNameNotRemoved(name: string): void {
     for (const { machine, names } of this.removals.values())
       if (names.includes(name) && !this.#findByName(name)) this.assertNotRemoved(machine);

@@ -12,7 +12,7 @@ import type { AgreedLimits } from '../sessions/sessions.js';
 import type { SemanticsSource } from '../semantics/versions.js';
 
 /**
- * The members of `ReplicaCore` that its messages, tables, indexes and quotas use. These parts cannot import the
+ * The members of `ReplicaState` that its messages, tables, indexes and quotas use. These parts cannot import the
  * class itself, because it imports them.
  */
 export interface ReplicaContext extends SemanticsSource {

@@ -38,8 +38,9 @@ interface RestoreOptions {
 const never = (): boolean => false;
 
 /**
- * Applies entries to the state of one group. That is a pure function of the log, without clock, network or promises.
- * An invalid call has an error as its outcome. Only an entry that this build cannot decode or run throws.
+ * Applies entries to the state of one group, and is the entry point for its queries and snapshots. The state is
+ * a pure function of the log, without clock, network or promises. An invalid call has an error as its outcome.
+ * Only an entry that this build cannot decode or run throws.
  */
 export class ReplicaCore<Options extends CoreOptions = CoreOptions> extends ReplicaState<Options> {
   /**
@@ -108,7 +109,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> extends Repl
   }
 
   /**
-   * Returns a view of the whole replicated state (§7), which can be read while further entries are applied:
+   * Returns a view of the whole replicated state (Raft §7), which can be read while further entries are applied:
    * log time, sessions with cached replies, subscriptions with undelivered events, timers and machines.
    * The head is encoded immediately.
    *

@@ -6,7 +6,7 @@
  *
  * Instead, each version of the *semantics* is one record of rules and constants, and a release has the records of all
  * versions so far. A group activates a version with an entry, once all its members have it. Code that applies an
- * entry reads `ReplicaCore.semantics`, which is the version that was active at that point of the log.
+ * entry reads `ReplicaState.semantics`, which is the version that was active at that point of the log.
  *
  * To change a rule:
  *

@@ -70,7 +70,7 @@ export class Timers {
   readonly #byMachine = new Map<MachineId, Schedule>();
   #count = 0;
 
-  /** @param mayFire See `Delivery.takesTimers`. */
+  /** @param mayFire See `Messages.takesTimers`. */
   constructor(core: LimitsSource, mayFire: (machine: MachineId) => boolean = () => true) {
     this.#mayFire = mayFire;
     this.#core = core;

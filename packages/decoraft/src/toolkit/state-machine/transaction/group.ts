@@ -15,7 +15,7 @@ export interface ChangeListeners {
   readonly beforeNestedChange?: (entity: RegisteredMachine) => void;
 }
 
-/** The members of `ReplicaCore` that calls use, and with them Decoraft's own base classes. */
+/** The members of `ReplicaState` that calls use, and with them Decoraft's own base classes. */
 export interface CommandGroup extends StoringGroup {
   readonly entities: EntityStores;
   readonly features: Features;
