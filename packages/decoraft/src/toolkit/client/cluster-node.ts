@@ -1,5 +1,5 @@
 import { markCopy } from '../base/index.js';
-import type { ServiceCalls } from './service-calls.js';
+import type { Cluster } from './cluster.js';
 import {
   type ServerLocator,
   type ServiceCaller,
@@ -21,7 +21,7 @@ export class ClusterNode implements ServiceTarget {
   readonly #locator: ServerLocator;
 
   /** @internal */
-  constructor(cluster: { readonly services: ServiceCalls }, locator: ServerLocator) {
+  constructor(cluster: Cluster, locator: ServerLocator) {
     this.services = cluster.services.at(locator);
     this.#locator = locator;
   }
