@@ -90,7 +90,8 @@ export class CommandRunner {
     const command = new Command(this.#core, this.nextPosition(session, principal));
     let outcome: Outcome;
     try {
-      const value = this.#execute(command.admitBound(dispatcher.resolve('cmd', call), call.args));
+      runCommand(command.admitBound(dispatcher.resolve('cmd', call), call.args));
+      const value = this.#reply(command);
       const { ownership } = features;
       const rangeSlots = ownership.hasNeighbours && ownership.findSpreadSlots(listMessages(command));
       outcome = rangeSlots ? { kind: 'value', value, rangeSlots } : { kind: 'value', value };
