@@ -509,7 +509,8 @@ describe('the console in Chromium', () => {
     await see('Array of 2');
 
     await press('Escape', '5');
-    await see(/ada 30 s 0 0.*console.*No subscriptions/);
+    // Ada only has a brief session until she subscribes.
+    await see(/Sessions 1 .*console 30 s 0 0.*No subscriptions/);
     const stop = await leases.onExpired('printer', () => undefined);
     const gap = new Promise((resolve) => stop.onGap(resolve));
     await see(/ada 30 s 1 0.*leases.onExpired 1/);
