@@ -300,13 +300,17 @@ function defineTests({ hasProxy }: { hasProxy: boolean }): void {
   it('after a double-click on the button of a row, text goes into the editor', async () => {
     await openTeam('A', 'B', 'C');
     await user.clickAt(await user.click('Edit A'), 2);
+    // Inserted text reaches the last input even while a button has the focus, so the focus needs its own check.
+    await user.seeFocus('newTitle');
     await user.typeOn('1');
     await user.seeValue('newTitle', 'A1');
     const cross = await user.click('Remove C');
     await user.seeRows('B ✎ ×', 'Save Cancel');
     await user.clickAt(cross, 2);
+    await user.seeFocus('newTitle');
     // This second click meets the row while it is still being removed.
     await user.clickAt(await user.click('Remove B'), 2);
+    await user.seeFocus('newTitle');
     await user.typeOn('2');
     await user.press('Enter');
     await user.seeTasks('A12');

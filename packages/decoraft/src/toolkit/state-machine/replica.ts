@@ -81,7 +81,7 @@ export class Replica extends ReplicaCore<ReplicaOptions> {
     );
   }
 
-  // What the host needs to know about the group's place in a split.
+  // The group's place in a split, for the host.
 
   /** False in a part of a split group: the root decides for all its descendants when a lease ends. */
   get decidesLeases(): boolean {
