@@ -1,9 +1,9 @@
 import type { NodeRecord } from '../../src/features/console/records.js';
-import { isLoopback } from '../../src/toolkit/rpc/index.js';
+import { isLoopback, parseAddress } from '../../src/toolkit/rpc/index.js';
 
 /** A node serves its console without TLS only to its own computer. */
 function toConsoleUrl(address: string): string {
-  const protocol = isLoopback(address.replace(/:\d+$/, '')) ? 'http' : 'https';
+  const protocol = isLoopback(parseAddress(address).host) ? 'http' : 'https';
   return `${protocol}://${address}/console${location.hash}`;
 }
 
