@@ -1,7 +1,7 @@
 /**
  * `npm run record` records the newest semantics and rules again, unless a released version has them.
- * `npm run record -- COMMIT` records the application as the build of that commit stores it, and adds the commit to the
- * released versions.
+ * `npm run record -- COMMIT [VERSION]` records the application as the build of that commit stores it, and adds
+ * the commit to the released versions. The default of VERSION is the version in the commit's manifest.
  */
 import { RULES_VERSION } from 'decoraft/internal/protocol';
 import { cpSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -10,6 +10,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { globSync } from 'tinyglobby';
 import { getRecording as getSemanticsRecording } from '../semantics/recording.js';
 import { getRulesRecording } from '../semantics/rules/recording.js';
+import { until } from '../support/node-process.js';
 import { getBuild } from './build.js';
 import { Deployment } from './deployment.js';
 import { listEntryShapes } from './entries.js';
@@ -19,14 +20,16 @@ import { getRecording, git, hashFolder, LIST_PATH, RELEASED, ROOT } from './rele
 /** All kinds that a leader proposes, except `reject-states`, which needs nodes that disagree. */
 const LEADER_KINDS =
   `advance-time agree-machines configure erasure.erase events-seen expire-sessions hold-upgrades
-  pauses.set remove-machine repair.entity repair.linked resolve-messages reuse-machine split.confirm split.deliver
-  split.start state-check state-hashes user-turns verdict workflows.reply`.split(/\s+/);
+  pauses.set remove-machine repair.entity repair.linked resolve-messages reuse-machine seal-session
+  split.confirm split.deliver split.start state-check state-hashes user-turns verdict workflows.reply`.split(
+    /\s+/,
+  );
 /** A node that opens the recording must apply these itself. */
-const RECENT_KINDS = ['erasure.erase', 'repair.entity', 'repair.linked', 'resolve-messages'];
+const RECENT_KINDS = ['erasure.erase', 'repair.entity', 'repair.linked', 'resolve-messages', 'seal-session'];
 
-const [revision] = process.argv.slice(2);
+const [revision, namedVersion] = process.argv.slice(2);
 if (revision === undefined) await recordUnreleased();
-else await recordVersion(git('rev-parse', `${revision}^{commit}`).toString().trim());
+else await recordVersion(git('rev-parse', `${revision}^{commit}`).toString().trim(), namedVersion);
 
 function refuse(message: string): never {
   console.error(`record: ${message}`);
@@ -54,16 +57,27 @@ function isReleased(folder: string): boolean {
   return git('ls-tree', RELEASED.at(-1)!.commit, relative(ROOT, folder)).length > 0;
 }
 
-async function recordVersion(commit: string): Promise<void> {
+function readVersion(commit: string): string {
   const manifest = git('show', `${commit}:packages/decoraft/package.json`).toString();
-  const { version } = JSON.parse(manifest) as { version: string };
+  return (JSON.parse(manifest) as { version: string }).version;
+}
+
+function checkVersion(commit: string, version: string): void {
+  if (!/^\d+\.\d+\.\d+(?:-[\w.]+)?$/.test(version))
+    refuse(`the version must look like 1.2.0-rc.1, got ${version}`);
+  if (existsSync(getRecording(version)) || RELEASED.some((released) => released.version === version))
+    refuse(`${version} has a recording, which is never replaced; name a newer commit or version`);
+  const twin = RELEASED.find((released) => released.commit === commit);
+  if (twin) refuse(`${commit} is recorded as ${twin.version}; name the commit of a newer version`);
+}
+
+async function recordVersion(commit: string, version = readVersion(commit)): Promise<void> {
+  checkVersion(commit, version);
   const recording = getRecording(version);
-  if (existsSync(recording) || RELEASED.some((released) => released.version === version))
-    refuse(`${version} has a recording, which is never replaced; name the commit of a newer version`);
 
   const decoraft = await getBuild(commit);
   // The log keeps the stack of a fault, which would name folders of this computer.
-  process.env['NODE_OPTIONS'] = '--stack-trace-limit=1';
+  process.env['NODE_OPTIONS'] = '--stack-trace-limit=0';
   // So would a release, which names the files of the build by their paths from the project.
   const scratch = mkdtempSync(join(dirname(decoraft), 'record-'));
   const result = join(scratch, 'result');
@@ -78,6 +92,7 @@ async function recordVersion(commit: string): Promise<void> {
     copy(['decoraft.lock.json', 'releases/**'], project.folder, sources);
 
     await assertEntries(join(result, 'a'));
+    assertSnapshots(join(result, 'a'));
     // With its `.gitignore`, a data directory or a backup would keep itself out of the commit.
     const temporary = [
       '.gitignore',
@@ -128,7 +143,7 @@ async function writeAndCrash(project: Project, deployment: Deployment, result: s
   await release(third);
   await deployment.start(project);
   await deployment.decoraft(project, 'machine', 'upgrades', 'release');
-  await deployment.decoraft(project, 'group', 'split', 'branches');
+  await until('the split has run', () => trySplit(project, deployment));
   const slow = ['administration', 'rollbacks', 'faults'] as const;
   const middle = await deployment.runStep(project, 'write', { middle: {} }, { only: slow });
   await deployment.runStep(project, 'read', early);
@@ -147,6 +162,17 @@ async function writeAndCrash(project: Project, deployment: Deployment, result: s
   await deployment.kill();
 }
 
+/** Returns false if the group refuses, because it has yet to switch to the newest release. */
+async function trySplit(project: Project, deployment: Deployment): Promise<boolean> {
+  try {
+    await deployment.decoraft(project, 'group', 'split', 'branches');
+    return true;
+  } catch (error) {
+    if (String(error).includes('during an upgrade')) return false;
+    throw error;
+  }
+}
+
 /** The node decides when it takes a snapshot, so a recording may lack entries by chance. */
 async function assertEntries(directory: string): Promise<void> {
   const all = await listEntryShapes(directory);
@@ -157,6 +183,18 @@ async function assertEntries(directory: string): Promise<void> {
   ];
   if (missing.length > 0)
     throw new Error(`the log lacks ${missing.join(', ')}; run the command again, on an idle host`);
+}
+
+/** The topics `sealedSessions` and `largeRows` cannot see whether their data has reached a snapshot. */
+function assertSnapshots(directory: string): void {
+  const expected = { '*.snapshot': 'sealed-sessions', 'rows/snapshot-*/*.blob': 'Contract 1 of early.' };
+  for (const [pattern, text] of Object.entries(expected)) {
+    const paths = globSync(pattern, { cwd: directory, absolute: true });
+    if (!paths.some((path) => readFileSync(path).includes(text)))
+      throw new Error(
+        `no file ${pattern} of the recording contains '${text}'; check the topic that writes it`,
+      );
+  }
 }
 
 function copy(patterns: readonly string[], from: string, to: string): void {

@@ -9,8 +9,8 @@ import { getRecording, RELEASED, ROOT } from './released.js';
 
 /** A key of HTTP lasts for a day. The hashes of the replay and the rolling upgrade cover these keys. */
 const EXPIRED: readonly TopicName[] = ['httpKeys'];
-/** A read token belongs to one cluster. */
-const NOT_IN_A_NEW_CLUSTER: readonly TopicName[] = ['readTokens'];
+/** A read token or a session belongs to one cluster. */
+const NOT_IN_A_NEW_CLUSTER: readonly TopicName[] = ['briefSessions', 'readTokens', 'sealedSessions'];
 /** `decoraft import` leaves out files, runs and a running `sendEach`. The new cluster has another key for cursors. */
 const NOT_IMPORTED: readonly TopicName[] = ['cursors', 'files', 'rangeMessages', 'workflows'];
 /** The topics that the dump of a version never held. */

@@ -28,6 +28,7 @@ export class Ledger extends StateMachine {
   private postings = table<[string, number], { text: string }, 'text'>({
     indexes: { text: (posting) => posting.text },
   });
+  private contracts = table<string, string>();
 
   @sub onPosted = event<() => string>();
   @sub onTicket = event<() => number>();
@@ -42,6 +43,15 @@ export class Ledger extends StateMachine {
   @cmd fileWithExcerpt(name: string): void {
     const bytes = new Uint8Array(4);
     this.documents.set(name, [bytes, bytes.subarray(1)]);
+  }
+
+  /** Version 2 of the rules would store the value, and version 3 refuses it. */
+  @cmd fileRawNumber(name: string): void {
+    this.documents.set(name, (JSON as JSON & { rawJSON(text: string): unknown }).rawJSON('1e400'));
+  }
+
+  @cmd signContract(name: string, text: string): void {
+    this.contracts.set(name, text);
   }
 
   @cmd post(book: string, text: string): void {
@@ -61,6 +71,10 @@ export class Ledger extends StateMachine {
 
   @qry open(name: string) {
     return { document: this.documents.get(name), password: this.password };
+  }
+
+  @qry readContract(name: string): string | undefined {
+    return this.contracts.get(name);
   }
 
   @qry list(book: string, page: PageRequest) {

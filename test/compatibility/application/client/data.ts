@@ -1,8 +1,10 @@
 /** The state of the application's own classes, and the means by which clients reach it. */
-import { Secret } from 'decoraft/client';
+import { Lock } from '@decoraft/collections/client';
+import { CONFIGURATION_NAME, ConfigurationClient, Secret } from 'decoraft/client';
 import { createToken } from 'decoraft/server';
 import assert from 'node:assert/strict';
 import { createAppClient } from '../generated/client.js';
+import { TillClient } from '../generated/till.client.js';
 import {
   addresses,
   app,
@@ -41,6 +43,24 @@ export const values: Topic = {
 export const rules: Topic = {
   write: (round) => assert.rejects(app.ledger.fileWithExcerpt(`excerpt of ${round}`), /two views/),
   read: async (round) => (await app.ledger.open(`excerpt of ${round}`)).document === undefined,
+};
+
+/** Like {@link rules}, for version 3 of the rules. */
+export const rawJson: Topic = {
+  write: (round) => assert.rejects(ledger.fileRawNumber(`raw number of ${round}`), /rawJSON/),
+  read: async (round) => (await ledger.open(`raw number of ${round}`)).document === undefined,
+};
+
+const createContract = (round: string, edition: number) => `Contract ${edition} of ${round}. `.repeat(150);
+
+/** RocksDB keeps a row of 2 KiB or more in a blob file. */
+export const largeRows: Topic = {
+  write: (round) => ledger.signContract(round, createContract(round, 1)),
+  read: async (round) => assert.equal(await ledger.readContract(round), createContract(round, 1)),
+  async finish(round) {
+    await ledger.signContract(round, createContract(round, 2));
+    assert.equal(await ledger.readContract(round), createContract(round, 2));
+  },
 };
 
 export const tables: Topic = {
@@ -115,6 +135,48 @@ export const tokens: Topic<string> = {
     await assert.rejects(own.get(`${round} ann`).read(), { code: 'PermissionDenied' });
     return await own.get(`user of ${round}`).read();
   },
+};
+
+/** The longest timeout of a session. Each new leader starts it again, so it also lasts in a recording. */
+const DAY_MS = 86_400_000;
+
+async function connectVisitor(id: string): Promise<typeof cluster> {
+  const token = await createToken({ secret, id, roles: ['decoraft:admin'] });
+  return connectWith({ token, sessionTimeoutMs: DAY_MS });
+}
+
+async function listSessions(principal: string): Promise<number[]> {
+  const configuration = new ConfigurationClient(cluster, CONFIGURATION_NAME, PATIENT);
+  const { sessions } = await configuration.sessions({ after: 0, principal });
+  return sessions.map(({ id }) => id);
+}
+
+/** A client with a token leaves a brief session in each group, or part of a group, that has run its commands. */
+export const briefSessions: Topic<number[]> = {
+  async write(round) {
+    const id = `visitor of ${round}`;
+    await using visitor = await connectVisitor(id);
+    await createAppClient(visitor, PATIENT).accounts.get(id).open(id, []);
+    const ownTills = TillClient.entities(visitor.group('branches'), 'tills', PATIENT);
+    for (const name of NAMES) await ownTills.get(`visited ${round} ${name}`).pass(`visited ${round}`, 1);
+    return await listSessions(id);
+  },
+  read: async (round, sessions) => assert.deepEqual(await listSessions(`visitor of ${round}`), sessions),
+};
+
+/** A lock seals the brief session of a client. That session stays when the client closes its lease. */
+export const sealedSessions: Topic<number[]> = {
+  async write(round) {
+    const id = `locker of ${round}`;
+    await using locker = await connectVisitor(id);
+    await createAppClient(locker, PATIENT).accounts.get(id).open(id, []);
+    const sessions = await listSessions(id);
+    await new Lock(locker, 'locks', id, PATIENT).acquire();
+    await locker.close();
+    await untilEqual(() => listSessions(id), sessions);
+    return sessions;
+  },
+  read: async (round, sessions) => assert.deepEqual(await listSessions(`locker of ${round}`), sessions),
 };
 
 export const readTokens: Topic<string> = {
