@@ -1,4 +1,4 @@
-/** The first release is older than the previous one, so its nodes may not share a cluster with today's. */
+/** The nodes of a release before the previous one may not share a cluster with today's. */
 import { CounterClient } from '@decoraft/collections/client';
 import { connect } from 'decoraft/client';
 import { getNewestSemantics } from 'decoraft/internal/state-machine';
@@ -26,12 +26,17 @@ async function start(program: string, ...nodes: NodeProcess[]): Promise<void> {
   await Promise.all(nodes.map((node) => node.whenReady()));
 }
 
-it.each(['SIGTERM', 'SIGKILL'] as const)(
-  'a node stops next to an outdated one, but opens its data once all have stopped with %s',
+it.each([
+  { version: '1.0.0-rc.5', semantics: 1, signal: 'SIGTERM' },
+  { version: '1.0.0-rc.5', semantics: 1, signal: 'SIGKILL' },
+  { version: '1.0.0-rc.6', semantics: 2, signal: 'SIGTERM' },
+] as const)(
+  'a node stops next to one of $version, but opens its data once all have stopped with $signal',
   { timeout: 2 * LIMIT_MS },
-  async (signal) => {
+  async ({ semantics, signal, version }) => {
+    const { commit } = RELEASED.find((released) => released.version === version)!;
     const workspace = new Workspace({});
-    const [old, today] = [await getBuild(RELEASED[0]!.commit), ROOT].map((build, at) => {
+    const [old, today] = [await getBuild(commit), ROOT].map((build, at) => {
       const folder = workspace.path(`program-${at}`);
       mkdirSync(folder);
       symlinkSync(join(build, 'node_modules'), join(folder, 'node_modules'));
@@ -72,7 +77,7 @@ it.each(['SIGTERM', 'SIGKILL'] as const)(
     await start(today, ...nodes);
     await c.kill(signal);
     await start(today, c);
-    expect(await listSemantics(c)).toEqual([1]);
+    expect(await listSemantics(c)).toEqual([semantics]);
     await admin.setUpgradesHeld(false);
     await expect.poll(() => listSemantics(c)).toEqual([getNewestSemantics().version]);
     expect(await increment()).toBe(3);

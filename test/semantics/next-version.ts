@@ -26,9 +26,9 @@ export function addVersion(semantics: Semantics): Disposable {
   return { [Symbol.dispose]: () => void versions.splice(countBefore) };
 }
 
-/** The replicas that are created from now on lack the newest version, until the result is disposed of. */
-export function withoutNewestVersion(): Disposable {
+/** The replicas that are created from now on lack all later versions, until the result is disposed of. */
+export function withoutVersionsAfter(version: number): Disposable {
   const versions = SEMANTICS_VERSIONS as Semantics[];
-  const removed = versions.splice(-1);
+  const removed = versions.splice(versions.findIndex((each) => each.version === version) + 1);
   return { [Symbol.dispose]: () => void versions.push(...removed.splice(0)) };
 }

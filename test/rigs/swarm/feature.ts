@@ -46,8 +46,6 @@ export interface Part
     Partial<Pick<TunedSimulationOptions, 'checks' | 'machines' | 'membership' | 'services' | 'settings'>>,
     Pick<Extension, 'createIsRevoked' | 'description' | 'expectsDivergence' | 'openSandbox' | 'periodMs'> {
   readonly security?: Pick<TunedSimulationOptions, 'access' | 'principals'>;
-  /** Called before the simulation starts. */
-  open?(): void;
   /** Called once for each client. */
   readonly use?: (context: WorkloadContext) => User | readonly User[];
   /** A step of the operator; called every 100 ms during the faults. */

@@ -135,7 +135,6 @@ export class Swarm {
     let violation: SeedResult['violation'];
     try {
       process.env = { ...env, NODE_ENV: this.#mode };
-      for (const part of this.#parts) part.open?.();
       report = await simulateWith(this.#options, this.#extension);
       this.#fresh.replay(listReplicas(this.#stage));
       for (const part of this.#parts)

@@ -80,7 +80,6 @@ it('a stream fails at the first item whose property the server lacks, and is clo
 });
 
 it('a stream that was read before its refusal is not offered again, but the next call succeeds', async () => {
-  // 1.0.0-rc.6 grants credit at this point too.
   const grantEarly: ServerInterceptor = (next) => (request) => {
     request.payloads?.[Symbol.asyncIterator]();
     return next(request);

@@ -1,6 +1,6 @@
 import { type Cluster, CONFIGURATION_NAME, ConfigurationClient } from 'decoraft/client';
 import type { SessionRecord } from 'decoraft/internal/service/client';
-import { compareText, hasCode } from 'decoraft/internal/base';
+import { compareText } from 'decoraft/internal/base';
 import { isBriefSession, isChildGroup, type SessionId } from 'decoraft/internal/protocol';
 import { formatNumber, formatTable } from '../output.js';
 import { type ExitCode, UsageError } from '../command.js';
@@ -47,12 +47,8 @@ async function endSessions(invocation: Invocation): Promise<ExitCode> {
   const [principal] = positionals;
   if (principal === undefined) throw new UsageError('--end needs the ID of a principal');
   let ended = 0;
-  const exitCode = await visit(invocation, await listGroups(invocation), async (admin, group) => {
-    const count = await admin.endSessions(principal).catch((thrown: unknown) => {
-      // A part of release 1.0.0-rc.6 has no sessions of its own, and refuses.
-      if (isChildGroup(group) && hasCode(thrown, 'InvalidArgument')) return 0;
-      throw thrown;
-    });
+  const exitCode = await visit(invocation, await listGroups(invocation), async (admin) => {
+    const count = await admin.endSessions(principal);
     ended += count;
   });
   const next = ended > 0 ? ' It can open new ones until `isRevoked` refuses it.' : '';

@@ -105,8 +105,8 @@ export const BRIEF_SESSIONS: readonly Mutation[] = [
   {
     name: 'brief: the first command of a page passes through the root',
     test: `${TESTS}/visits.slow.test.ts`,
-    file: `${TOOLKIT}/rpc/open-channel.ts`,
-    find: 'takesRoutes: true',
-    replace: 'takesRoutes: false',
+    file: `${TOOLKIT}/rpc/server/connection.ts`,
+    find: 'routes: this.#scope.getRoutes?.(),',
+    replace: '',
   },
 ];

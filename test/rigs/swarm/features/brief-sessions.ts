@@ -3,7 +3,6 @@ import { DecoraftError, getDetail, type Random } from 'decoraft/internal/base';
 import { isBriefSession, type SessionId } from 'decoraft/internal/protocol';
 import { choose, integerBetween, isExpected } from 'decoraft/internal/testing';
 import { entities } from 'decoraft/server';
-import { withoutNewestVersion } from '../../../semantics/next-version.js';
 import { call, Caller, check, type Feature, isAboveLimit, listReplicas, type Run } from '../feature.js';
 import { requestAtLeaders } from '../links/leaders.js';
 import { Logbook } from '../machines/generated/operations.js';
@@ -23,27 +22,19 @@ interface Receipt extends Line {
 
 /**
  * Pages send bursts of numbered commands without waiting, give some up, pause, and change to a lease in the middle of a
- * burst. The operator ends their sessions. With `upgrades`, some clusters begin without brief sessions.
+ * burst. The operator ends their sessions.
  */
 export const briefSessions: Feature = {
   name: 'brief-sessions',
   needs: ['entities'],
   create(run) {
-    const { count, draws, has, note, random: draw } = run;
-    const mayBeOld = has('upgrades') && !has('semantics');
-    const oldUntilMs = draws.sometimes('oldSemanticsMs', mayBeOld ? 0.7 : 0, [1_500]);
+    const { count, draws, note, random: draw } = run;
     const endShare = draws.number('endShare', [0.02, 0.2]);
     const receipts: Receipt[] = [];
     const stored = new Map<string, readonly Line[]>();
-    let old: Disposable | undefined;
     let pages = 0;
-    const publish = (): void => {
-      old?.[Symbol.dispose]();
-      old = undefined;
-    };
     return {
       machines: { logbooks: () => entities(Logbook) },
-      open: () => void (old = oldUntilMs > 0 ? withoutNewestVersion() : undefined),
       use({ random, spawn }) {
         const spawned: { kill(): void }[] = [];
         const visit = (client: Cluster) => new Page(run, client, `page-${++pages}`, random, receipts).visit();
@@ -58,7 +49,6 @@ export const briefSessions: Feature = {
         };
       },
       operate(stage) {
-        if (stage.world.nowMs >= oldUntilMs - 200) publish();
         for (const { group, replica } of listReplicas(stage)) {
           const brief = [...replica.sessions.alive()].filter(({ id }) => isBriefSession(id));
           if (brief.length > 0) note();
@@ -77,7 +67,6 @@ export const briefSessions: Feature = {
           checkLines(key, stored.get(key)!);
         }
       },
-      close: publish,
     };
   },
 };

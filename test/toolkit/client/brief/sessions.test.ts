@@ -1,7 +1,7 @@
 import { Lock, ReplicatedMapClient } from '@decoraft/collections/client';
 import { isBriefSession, type SessionId } from 'decoraft/internal/protocol';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { withoutNewestVersion } from '../../../semantics/next-version.js';
+import { withoutVersionsAfter } from '../../../semantics/next-version.js';
 import { catchError } from '../site.js';
 import { RoomClient } from './generated/room.client.js';
 import { findKeys, getDesk, startSite } from './support.js';
@@ -232,7 +232,7 @@ it('a command with an idempotency key outlasts the session of its caller', async
 });
 
 it('a group without brief sessions serves pages with leases, until it has switched', async () => {
-  const old = withoutNewestVersion();
+  const old = withoutVersionsAfter(2);
   onTestFinished(() => old[Symbol.dispose]());
   const { cluster, countSessions, open, restart, split } = await startSite();
   await split();

@@ -26,7 +26,7 @@ export const BACKUP_ENTRIES_METHOD = 'backup-entries';
 /** Name of the unary method that lists the groups which a group has placed. Only `main` has any. */
 export const PLACED_GROUPS_METHOD = 'placed-groups';
 
-/** The payload with which a dump requests its temporary copy. A node of 1.0.0-rc.6 ignores it, and sends everything. */
+/** The payload with which a dump requests its temporary copy. */
 export interface CopyRequest {
   /** The rows of machines without such a table may be left out. By default, none are. */
   readonly tables?: readonly string[] | undefined;

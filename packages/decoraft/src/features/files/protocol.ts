@@ -37,7 +37,7 @@ export interface ChangesRequest extends ServiceRequest {
   readonly after: Cursor | undefined;
   /** The receiver merges these first. */
   readonly records: readonly FileRecord[];
-  /** Whether the sender's service has any file. Absent from `takeBackup`, and from a node of 1.0.0-rc.6. */
+  /** Whether the sender's service has any file. Absent from `takeBackup`. */
   readonly hasFiles?: boolean;
 }
 

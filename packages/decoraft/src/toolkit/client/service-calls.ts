@@ -545,8 +545,8 @@ async function findNextRoute(
   // Never repeat a method that may have run, even if the error is a refusal: it may come from a nested call.
   if (error.mayHaveHappened) throw reason;
   const isAdapted = args.adapt(error);
-  // The caller's stream cannot be read twice. A 1.0.0-rc.6 node lets it start before checking the contract;
-  // the adaptation above then only helps later calls.
+  // The caller's stream cannot be read twice. An interceptor of the server may start it before the check of
+  // the contract. The adaptation above then only helps later calls.
   if (source?.isRead) throw reason;
   if (isAdapted) return routes.at(-1)!;
   const mayMove = !locator && isRefusal(error);

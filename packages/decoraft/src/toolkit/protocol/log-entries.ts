@@ -292,7 +292,7 @@ const CLIENT_KIND = {
 /** The first byte of all other proposals. Their kind follows as text, and then their fields in the canonical encoding. */
 const LEADER_KIND = 100;
 
-/** The kind of session that a client requests. Nodes with semantics 2 take every unknown number for `lease`. */
+/** The kind of session that a client requests. */
 const SESSION_KIND = { lease: 0, reserved: 1, brief: 2 } as const;
 
 function toSessionKind({ isBrief, isReserved }: OpenSessionProposal): number {

@@ -345,7 +345,7 @@ const HAS_EXPIRY = 2;
 const HAS_TIME = 4;
 const HAS_PRINCIPAL = 8;
 const HAS_PULSES = 16;
-/** Has no field. A client without this bit would refuse a hello with routes. */
+/** Has no field, and is always set: a server of 1.0.0-rc.7 only sends its routes if a hello has this bit. */
 const TAKES_ROUTES = 32;
 const HAS_ROUTES = 64;
 
@@ -361,8 +361,6 @@ interface HelloAuthentication {
   readonly principalId?: string | undefined;
   /** Sent by servers: true if the client is a user, and so receives pulses. */
   readonly hasPulses?: boolean | undefined;
-  /** Sent by clients. */
-  readonly takesRoutes?: boolean | undefined;
   /** Sent by servers: see `RpcServer.setRoutes`. */
   readonly routes?: Uint8Array | undefined;
 }
@@ -377,7 +375,7 @@ export interface Hello extends HelloAuthentication {
 export function writeHello(
   sink: FrameSink,
   limits: RpcLimits,
-  { expiresInMs, hasPulses, principalId, routes, takesRoutes, timeMs, token }: HelloAuthentication = {},
+  { expiresInMs, hasPulses, principalId, routes, timeMs, token }: HelloAuthentication = {},
 ): void {
   const body = new ByteWriter()
     .u32(MAGIC)
@@ -396,7 +394,7 @@ export function writeHello(
     (timeMs ? HAS_TIME : 0) |
     (principalId ? HAS_PRINCIPAL : 0) |
     (hasPulses ? HAS_PULSES : 0) |
-    (takesRoutes ? TAKES_ROUTES : 0) |
+    TAKES_ROUTES |
     (routes ? HAS_ROUTES : 0);
   writePayload(sink, 'hello', features, body.finish());
 }
@@ -429,7 +427,6 @@ export function decodeHello(frame: HelloFrame): Hello {
     ...(frame.features & HAS_TIME ? { timeMs: reader.u53() } : {}),
     ...(frame.features & HAS_PRINCIPAL ? { principalId: reader.text() } : {}),
     ...(frame.features & HAS_PULSES ? { hasPulses: true } : {}),
-    ...(frame.features & TAKES_ROUTES ? { takesRoutes: true } : {}),
     ...(frame.features & HAS_ROUTES ? { routes: new Uint8Array(reader.bytes()) } : {}),
   };
   reader.end();

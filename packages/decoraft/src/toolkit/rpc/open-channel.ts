@@ -79,7 +79,7 @@ export async function openChannel(address: string, options: ChannelOptions = {})
       const credentials =
         (secret ?? tls ?? token ?? pin) === undefined ? undefined : { secret, tls, token, pin };
       const hello = new ByteWriter();
-      writeHello({ reserve: () => hello }, limits, { token, takesRoutes: true });
+      writeHello({ reserve: () => hello }, limits, { token });
       const firstMessage = hello.finish();
       connection = await transport.dial(target, events, {
         credentials,

@@ -10,7 +10,7 @@ import type { RaftNode } from '../node/raft-node.js';
 import type { Duty } from './duty.js';
 
 /** The only earlier release whose nodes may share a cluster with ours, and the newest semantics that it offers. */
-const PREVIOUS_RELEASE = { name: '1.0.0-rc.6', semantics: 2 } as const;
+const PREVIOUS_RELEASE = { name: '1.0.0-rc.7', semantics: 3 } as const;
 const ROUND_MS = 1_000;
 
 /**

@@ -87,7 +87,7 @@ const ENTRY_KINDS: readonly EntryKind[] = ['normal', 'configuration'];
 
 /**
  * One byte has the condition of a sender: 0 if it is well, 1 if it is sick, and otherwise one more than its steps of
- * `backlogMs`. To 1.0.0-rc.6, every value but 1 means that the sender is well.
+ * `backlogMs`.
  */
 const SICK = 1;
 const BACKLOG_STEP_MS = 500;

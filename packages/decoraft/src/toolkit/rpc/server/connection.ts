@@ -441,7 +441,7 @@ export class ServerConnection implements ConnectionEvents {
     this.#memberChanges = memberChanges;
   }
 
-  #open({ maxMessageBytes, takesRoutes, token }: Hello, identified: IdentifiedConnection): void {
+  #open({ maxMessageBytes, token }: Hello, identified: IdentifiedConnection): void {
     const { clock, limits } = this.#scope;
     this.#helloTimer.cancel();
     this.#identified = identified;
@@ -468,7 +468,7 @@ export class ServerConnection implements ConnectionEvents {
     });
     this.#sendHello(identified, {
       principalId: token ? identified.caller?.principal.id : undefined,
-      routes: takesRoutes ? this.#scope.getRoutes?.() : undefined,
+      routes: this.#scope.getRoutes?.(),
     });
     if (this.#scope.isDraining) writeBare(this.#batcher, 'goodbye');
   }
