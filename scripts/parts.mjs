@@ -45,7 +45,10 @@ export const BENCHMARKS = {
     'npm install --prefix bench/rivals --no-package-lock --silent && npx tsx bench/rivals/main.mjs',
   ],
   adapters: ['the adapters for Socket.IO and Keyv', 'npx tsx bench/adapters/main.ts'],
-  'code-path': ['the calls, promises and system calls of one command', 'npx tsx bench/code-path/main.ts'],
+  'code-path': [
+    'the function calls and allocations of five kinds of calls',
+    'npx tsx bench/code-path/main.ts',
+  ],
   cold: ['the first seconds after a restart', 'npx tsx bench/application/cold.ts'],
   containment: ["the cost of one caller's bug for the others", 'npx tsx bench/containment/main.ts'],
   dev: [
