@@ -248,6 +248,18 @@ describe('decoraft init', () => {
 
   const HOSTS = ['--systemd', '--name', 'shop', '--hosts', 'a=10.0.0.1,b=db.internal,c=[fd00::3]'];
 
+  test('starts each node with a large young generation, in the image and in both units', async () => {
+    const workspace = new Workspace({ 'package.json': '{}' });
+    await workspace.run('init', '--docker', '--kubernetes', ...HOSTS, '--nodes-per-host', '2');
+    const command = ['node', '--min-semi-space-size=32', 'dist/node.js'];
+    expect(JSON.parse(/^CMD (.*)$/m.exec(workspace.read('Dockerfile'))![1]!)).toEqual(command);
+    for (const unit of ['shop.service', 'shop@.service'])
+      expect(workspace.read(unit)).toContain(`\nExecStart=/usr/bin/env ${command.join(' ')}\n`);
+    // A command of their own would replace that of the image.
+    expect(workspace.read('compose.yaml')).not.toMatch(/^\s*command:/m);
+    expect(workspace.read('kubernetes.yaml')).not.toMatch(/^ {10}(?:command|args):/m);
+  });
+
   test('gives each node of a host its own ID, ports and directory, and lists all in the proxy', async () => {
     const workspace = new Workspace({ 'package.json': '{}', 'src/server/web.ts': '' });
     await workspace.run('init', ...HOSTS, '--nodes-per-host', '12');

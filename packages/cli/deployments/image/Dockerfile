@@ -35,4 +35,5 @@ EXPOSE 2100
 #web # The page, the login, and the WebSocket of the page.
 #web EXPOSE 3000
 # Without npm or a shell in between, so that the node receives SIGTERM.
-CMD ["node", "dist/node.js"]
+# The flag makes garbage collections rarer: see "The young generation" in the docs. NODE_OPTIONS does not accept it.
+CMD ["node", "--min-semi-space-size=32", "dist/node.js"]

@@ -26,6 +26,9 @@ const youngBytes = defaults.maxYoungGenerationSizeMb * MEBIBYTE;
 it.each([
   [[], '', { oldBytes, youngBytes }],
   [['--max-semi-space-size=64'], '', { oldBytes }],
+  [['--min-semi-space-size=32'], '', { oldBytes, youngBytes }],
+  // A small container lowers the maximum in the same way. The images rely on the maximum to win.
+  [['--min-semi-space-size=32', '--max-semi-space-size=4'], '', { oldBytes, youngBytes: 12 * MEBIBYTE }],
   [[], '--max_semi_space_size=5', { oldBytes }],
   [['--max-old-space-size=64'], '--max-old-space-size=200', { oldBytes: 64 * MEBIBYTE, youngBytes }],
   [['--max-old-space-size-percentage', '2.5'], '', { youngBytes }],

@@ -92,6 +92,11 @@ it('a call that keeps growing is stopped before the heap is full', async () => {
   expect(result).toMatchObject({ kind: 'fault', fault: { cause: 'memory' } });
 });
 
+it('a call that keeps growing is also stopped with the young generation of the images', async () => {
+  const { result } = await tell('growing', '--max-old-space-size=256', '--min-semi-space-size=32');
+  expect(result).toMatchObject({ kind: 'fault', fault: { cause: 'memory' } });
+});
+
 it('a call that keeps creating typed arrays is stopped too', async () => {
   const { result } = await tell('growingOutsideOfHeap', '--max-old-space-size=256');
   expect(result).toMatchObject({ kind: 'fault', fault: { cause: 'memory' } });
