@@ -1,4 +1,5 @@
 import { bindToHolders, runOutsideHolders } from './holder-scope.js';
+import { leaveRealm } from './realm-exit.js';
 import { runOutsideStream } from './stream-scope.js';
 
 /** Typed events by name. */
@@ -55,6 +56,7 @@ export function throwUncaught(thrown: unknown): void {
  * emitter. The listeners are not part of a stream, or of a holder's work, that has caused the event.
  */
 export function emitSafely(emit: () => void): void {
+  leaveRealm();
   try {
     runOutsideHolders(() => runOutsideStream(emit));
   } catch (thrown) {

@@ -12,11 +12,13 @@
  * - `parse-options.ts`, `option-types.ts`: checks options, with valibot.
  * - `values.ts`: constants and predicates that every layer needs.
  * - `data.ts`: the values that machines take, store and return, and their limits. `copy-data.ts`: copies them.
+ * - `flat.ts`: recognises the plain objects of primitives, which take a short way.
  * - `secret.ts`, `revealed-secrets.ts`: texts that operators do not see, even if an error quotes them.
  * - `bytes.ts`, `hash.ts`, `ordering.ts`: binary encoding, stable hashes, heap, queue and text order.
  * - `context.ts`: values that follow the flow of control, such as the metadata of the current call.
  * - `stream-scope.ts`: ends the subscriptions of a service's stream with that stream.
  * - `sandbox.ts`, `call-guard.ts`: detect that a user's code has run out of time, memory or stack.
+ * - `realm-exit.ts`: the seam through which callbacks leave the realm of a release.
  * - `fair-limiter.ts`: shares limited memory among clients. `pending-waits.ts`: lists and logs long waits.
  * - `input-limits.ts`: limits the bytes, values and hash collisions in a user's arguments.
  * - `principal.ts`: the identity of a caller, and the access that a method requires.
@@ -85,6 +87,8 @@ export { type Brand, hash128, hash32, Hasher128, stableHash } from './hash.js';
 export { DurationHistogram } from './histogram.js';
 export { countInput, countKey, InputLimit, limitInput, VALUE_HEAP_BYTES } from './input-limits.js';
 export { compareText, Heap, SequenceMap, WaitQueue, type WaitQueueEntry } from './ordering.js';
+export { isFlat, isSimple, type Simple } from './flat.js';
+export { leaveRealm, setRealmExit } from './realm-exit.js';
 export { PairMap } from './pair-map.js';
 export { parseOptions } from './parse-options.js';
 export {

@@ -1,5 +1,6 @@
 /** Messages quote the text of users, which must neither forge lines nor steer a terminal. */
 import { type Logger, noopLogger } from './ports.js';
+import { leaveRealm } from './realm-exit.js';
 import { isSecret, SECRET_MASK } from './secret.js';
 
 /** Control characters, line separators, and the marks that reverse the direction of text. */
@@ -21,12 +22,14 @@ export function toLogText(text: string): string {
   return line.length > MAX_LOGGED_LENGTH ? `${line.slice(0, MAX_LOGGED_LENGTH - 1)}…` : line;
 }
 
-/** Applies {@link toLogText} to each message, and to all text in its fields. */
+/** Wraps each logger of the application. Applies {@link toLogText} to each message, and to all text in its fields. */
 export function createSafeLogger(logger: Logger): Logger {
   if (logger === noopLogger) return logger;
   return {
-    log: (level, message, fields) =>
-      logger.log(level, toLogText(message), toLogValue(fields) as typeof fields),
+    log(level, message, fields) {
+      leaveRealm();
+      logger.log(level, toLogText(message), toLogValue(fields) as typeof fields);
+    },
   };
 }
 

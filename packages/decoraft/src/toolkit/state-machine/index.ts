@@ -120,7 +120,7 @@ export {
   type UndeclaredIndexes,
 } from './api/table.js';
 export { copyGraph } from './fields/object-graph.js';
-export { findRealm, instantiate, runPure } from './realm/realm.js';
+export { findRealm, holdRealm, instantiate, runPure } from './realm/realm.js';
 export { decodeCall } from './machines/decode-call.js';
 export type { CommandObserver, RunKind } from './instances/command-method.js';
 export {

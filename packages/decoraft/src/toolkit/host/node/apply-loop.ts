@@ -1,12 +1,7 @@
-import { type Clock, unreachable } from '../../base/index.js';
+import { type Clock, leaveRealm, unreachable } from '../../base/index.js';
 import type { MachineDefinition } from '../../protocol/index.js';
 import type { Configuration, Entry, Index, LogStore, Raft, SnapshotMetadata } from '../../raft/index.js';
-import {
-  type DeliveryNotice,
-  describeUpgrade,
-  type Effect,
-  toActivatedOperations,
-} from '../../state-machine/index.js';
+import { type DeliveryNotice, describeUpgrade, type Effect, holdRealm, toActivatedOperations } from '../../state-machine/index.js';
 import type { GroupState, YieldToEventLoop } from '../common/group-state.js';
 import type { Containment } from '../containment/containment.js';
 import type { Verification } from '../verification/verification.js';
@@ -60,6 +55,17 @@ type Work =
   /** The entries after the state, up to `last`, which are only in the log. */
   | { readonly kind: 'backlog'; readonly last: Index }
   | { readonly kind: 'snapshot'; readonly metadata: SnapshotMetadata };
+
+/** The totals of the entries that were applied without a break. The work that follows an entry is done once for all. */
+interface Pass {
+  count: number;
+  bytes: number;
+  /** The commands beyond the first of each entry. */
+  batchedCommands: number;
+  hasConfiguration: boolean;
+  readonly notices: DeliveryNotice[];
+  durationMs: number;
+}
 
 /**
  * Applies committed entries to the state, each once and in order, whatever the role of this server. It is the
@@ -313,55 +319,66 @@ export class ApplyLoop {
 
   /** Applies entries until the time slice ends, but at least one command. Puts the rest back in the queue. */
   #apply(entries: readonly Entry[]): void {
-    const { clock, containment, events, group, listener, log, proposals, raft, reads, verification } =
-      this.#options;
-    const startMs = clock.monotonicMs();
-    const notices: DeliveryNotice[] = [];
-    let entryStartMs = startMs - this.#entryMs;
-    let count = 0;
-    let bytes = 0;
-    let batchedCommands = 0;
-    let hasConfiguration = false;
-    for (const entry of entries) {
-      if (this.#isStopped) return;
-      this.#isWaiting = !this.#mayApply(entry);
-      if (this.#isWaiting) break;
-      const applied = group.apply(entry, this.#hasTurnEnded);
-      if (!applied) {
-        if (this.#isStopped) return;
-        this.#isWaiting = group.replica.calls.isSuspended;
-        this.#paused ??= Promise.withResolvers();
-        this.#entryMs = clock.monotonicMs() - entryStartMs;
-        break;
-      }
-      this.#endPause();
-      batchedCommands += (applied.replies?.length ?? 1) - 1;
-      hasConfiguration ||= entry.kind === 'configuration';
-      count += 1;
-      bytes += entry.data.length;
-      verification.applied();
-      const entryEndMs = clock.monotonicMs();
-      proposals.settle(entry.index, entry.term, applied, entryEndMs - entryStartMs);
-      entryStartMs = entryEndMs;
-      if (applied.notices) notices.push(...applied.notices);
-      if (applied.effects) listener.handleEffects(applied.effects);
-      // If this entry has opened a view of the state, stop here, so that `settleViews` runs before the next.
-      if ((applied.effects && group.needsSettling) || this.#hasTurnEnded()) break;
-    }
+    const { containment, events, group, listener, log, raft, reads } = this.#options;
+    const pass = holdRealm(() => this.#runPass(entries));
     if (this.#isStopped) return;
     // The time of a call that had a fault does not count towards the next snapshot: a replay skips that call.
-    if (!group.replica.calls.isSuspended) this.#unreportedMs += clock.monotonicMs() - startMs;
-    if (count < entries.length) this.#queue.unshift({ kind: 'entries', entries: entries.slice(count) });
-    const last = entries[count - 1];
+    if (!group.replica.calls.isSuspended) this.#unreportedMs += pass.durationMs;
+    if (pass.count < entries.length) this.#queue.unshift({ kind: 'entries', entries: entries.slice(pass.count) });
+    const last = entries[pass.count - 1];
     if (!last) return;
     containment.applied(last.index);
     this.#report(last.index);
     log.release?.(Math.min(last.index, raft.replicatedIndex) as Index);
-    if (hasConfiguration) listener.configurationApplied(group.configuration);
+    if (pass.hasConfiguration) listener.configurationApplied(group.configuration);
     reads.advance(last.index);
-    if (notices.length > 0) events.announce(notices);
-    listener.entriesApplied(bytes, batchedCommands, this.#unreportedMs);
+    if (pass.notices.length > 0) events.announce(pass.notices);
+    listener.entriesApplied(pass.bytes, pass.batchedCommands, this.#unreportedMs);
     this.#unreportedMs = 0;
+  }
+
+  #runPass(entries: readonly Entry[]): Pass {
+    const { clock, group, listener, proposals, verification } = this.#options;
+    const pass: Pass = { count: 0, bytes: 0, batchedCommands: 0, hasConfiguration: false, notices: [], durationMs: 0 };
+    const startMs = clock.monotonicMs();
+    let entryStartMs = startMs - this.#entryMs;
+    let nowMs = startMs;
+    for (const entry of entries) {
+      if (this.#isStopped) break;
+      this.#isWaiting = !this.#mayApply(entry);
+      if (this.#isWaiting) break;
+      const applied = group.apply(entry, this.#hasTurnEnded);
+      nowMs = clock.monotonicMs();
+      if (!applied) {
+        if (!this.#isStopped) this.#pause(nowMs - entryStartMs);
+        break;
+      }
+      this.#endPause();
+      pass.count += 1;
+      pass.bytes += entry.data.length;
+      pass.batchedCommands += (applied.replies?.length ?? 1) - 1;
+      pass.hasConfiguration ||= entry.kind === 'configuration';
+      verification.applied();
+      proposals.settle(entry.index, entry.term, applied, nowMs - entryStartMs);
+      entryStartMs = nowMs;
+      if (applied.notices) pass.notices.push(...applied.notices);
+      if (applied.effects) {
+        leaveRealm();
+        listener.handleEffects(applied.effects);
+        // If this entry has opened a view of the state, stop here, so that `settleViews` runs before the next.
+        if (group.needsSettling) break;
+      }
+      if (nowMs >= this.#turnEndsMs) break;
+    }
+    pass.durationMs = nowMs - startMs;
+    return pass;
+  }
+
+  /** @param entryMs The time that the paused entry has taken so far. */
+  #pause(entryMs: number): void {
+    this.#isWaiting = this.#options.group.replica.calls.isSuspended;
+    this.#paused ??= Promise.withResolvers();
+    this.#entryMs = entryMs;
   }
 
   async #restore({ index }: SnapshotMetadata): Promise<void> {

@@ -31,6 +31,11 @@ interface PendingProposal {
 const MAX_OWN_COUNT = 1_024;
 const MAX_OWN_BYTES = 8 * 1024 * 1024;
 
+/** Names each field, because V8 does not optimise a spread with a further property. */
+function addDuration({ effects, index, notices, outcome, replies, term }: Applied, durationMs: number): TimedApplied {
+  return { index, term, outcome, replies, effects, notices, durationMs };
+}
+
 /**
  * Proposals of this node until they are applied: first queued for the next batch, then pending at their log
  * index. Only the apply loop resolves them.
@@ -102,7 +107,7 @@ export class PendingProposals {
     if (!pending) return;
     if (applied && pending.term === term) {
       this.#meters.commitDuration.record(this.#clock.monotonicMs() - pending.sinceMs);
-      this.#release(pending).resolve(applied.index === index ? { ...applied, durationMs } : applied);
+      this.#release(pending).resolve(applied.index === index ? addDuration(applied, durationMs) : applied);
     } else {
       const message = `another leader's entry replaced this one at index ${index}; retry`;
       this.#reject([pending], createRefusal('NotLeader', message));

@@ -17,6 +17,7 @@ import { getStartedNode, type GroupHost } from '../node/group-host.js';
 import type { ReadCaller } from '../node/linearizable-reads.js';
 import type { RaftNode } from '../node/raft-node.js';
 import { maskBug } from './masked-replies.js';
+import { holdRealm } from '../../state-machine/index.js';
 
 /** How long a read waits for this node to catch up before it fails with `Behind`. */
 const MAX_BEHIND_MS = 1_000;
@@ -122,6 +123,11 @@ export class QueryService implements Duty {
 
   /** Runs the next queries of a batch. Returns the response, or `undefined` if the time slice ends first. */
   #runSlice(batch: Batch): Uint8Array | undefined {
+    return holdRealm(() => this.#runQueries(batch)) ? this.#respond(batch) : undefined;
+  }
+
+  /** Returns whether the batch must respond now. */
+  #runQueries(batch: Batch): boolean {
     const { call, checkAccess, node, outcomes, request } = batch;
     const { containment, replica, verification } = node;
     verification.assertUsable();
@@ -136,9 +142,9 @@ export class QueryService implements Duty {
       if (mustEnd || outcomes.length === request.calls.length) break;
       if (this.#host.ports.scheduler.hasTime) continue;
       if (batch.bytes > MAX_KEPT_BYTES) break;
-      return undefined;
+      return false;
     }
-    return this.#respond(batch);
+    return true;
   }
 
   #respond({ call, node, outcomes, request }: Batch): Uint8Array {

@@ -1,26 +1,4 @@
-import {
-  type Access,
-  ADMIN_ROLE,
-  assertSynchronous,
-  BACKEND_ROLE,
-  type CallName,
-  CONFIGURED_ROLES,
-  createRefusal,
-  findMissingRole,
-  getErrorMessage,
-  getErrorMessageWithoutCode,
-  isPublic,
-  isReserved,
-  isTrusted,
-  isVisitor,
-  type Principal,
-  PRINCIPAL_METADATA,
-  type RequestedCall,
-  type ThrottledLogger,
-  toPrincipal,
-  toSharedAccount,
-  toVisitor,
-} from '../../base/index.js';
+import { type Access, ADMIN_ROLE, assertSynchronous, BACKEND_ROLE, type CallName, CONFIGURED_ROLES, createRefusal, findMissingRole, getErrorMessage, getErrorMessageWithoutCode, isPublic, isReserved, isTrusted, isVisitor, leaveRealm, type Principal, PRINCIPAL_METADATA, type RequestedCall, type ThrottledLogger, toPrincipal, toSharedAccount, toVisitor } from '../../base/index.js';
 import type { Metadata } from '../channel.js';
 import type { Caller } from '../service.js';
 import type { Account, Accounts } from './quotas.js';
@@ -168,6 +146,7 @@ export class AuthenticatedCaller implements Caller {
     const missingRole = roles ? findMissingRole(principal, roles) : describeUndeclaredRoles(call);
     if (missingRole !== undefined || !rules.authorize || !readArguments) return missingRole;
     const args = readArguments();
+    leaveRealm();
     try {
       const verdict = assertSynchronous(rules.authorize(principal, { ...call, args }));
       return verdict === true ? undefined : "the server's authorize() refused it";

@@ -35,11 +35,11 @@ export type DeliveryNotice =
 /** The result of applying one entry; the same on every replica. Only the leader acts on it. */
 export interface Applied extends Reply {
   /** For a batch of commands, the replies to all of them. The other fields are then those of the first. */
-  readonly replies?: readonly Reply[];
+  readonly replies?: readonly Reply[] | undefined;
   /** Changes for event delivery, in order; usually absent. */
-  readonly notices?: readonly DeliveryNotice[];
+  readonly notices?: readonly DeliveryNotice[] | undefined;
   /** Further instructions, in order; usually absent. */
-  readonly effects?: readonly Effect[];
+  readonly effects?: readonly Effect[] | undefined;
 }
 
 /** An instruction from an applied entry to the host of the replica; the same on every replica. */

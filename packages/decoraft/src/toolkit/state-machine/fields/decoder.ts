@@ -27,10 +27,32 @@ export function decodeState(bytes: Uint8Array, mutables?: object[]): unknown {
     reader.end();
     return value;
   }
+  const flat = tryDecodeFlat(bytes);
+  if (flat) return flat;
   const decoder = new StateDecoder();
   const state = decoder.end(bytes);
   if (mutables) for (const object of decoder.objects) if (isNeverFrozen(object)) mutables.push(object);
   return state;
+}
+
+/** Returns `undefined` unless the bytes are a plain object of primitives, whose keys are short and not inherited. */
+function tryDecodeFlat(bytes: Uint8Array): object | undefined {
+  const reader = new ByteReader(bytes);
+  if (reader.u8() !== TAG.object) return undefined;
+  const integrity = reader.u8();
+  if (integrity > INTEGRITY.frozen) return undefined;
+  const object: Record<string, unknown> = {};
+  for (let left = reader.u32(); left > 0; left--) {
+    const keyTag = reader.u8();
+    if (keyTag < TAG.shortText) return undefined;
+    const key = reader.name(keyTag - TAG.shortText);
+    const tag = reader.u8();
+    if (!isPrimitiveTag(tag) || key in object) return undefined;
+    object[key] = readPrimitive(reader, tag);
+  }
+  reader.end();
+  restrict(object, integrity);
+  return object;
 }
 
 const NO_READER = new ByteReader(NO_BYTES);

@@ -1,17 +1,4 @@
-import {
-  ByteWriter,
-  DecoraftError,
-  describeNonData,
-  getDataKind,
-  getMemoryClass,
-  hasDataPrototype,
-  MEMORY_CLASSES,
-  NO_BYTES,
-  readSecret,
-  type Secret,
-  unreachable,
-  normalizeNaN,
-} from '../../base/index.js';
+import { ByteWriter, DecoraftError, describeNonData, getDataKind, getMemoryClass, hasDataPrototype, isFlat, isSimple, MEMORY_CLASSES, NO_BYTES, normalizeNaN, readSecret, type Secret, type Simple, unreachable } from '../../base/index.js';
 import { BeforeImages, type CollectionImage, isDense } from './before-images.js';
 import {
   type Container,
@@ -96,6 +83,7 @@ const MAX_BYTES = 0xffff_ffff;
  * @throws DecoraftError `InvalidArgument` with the path to a function, a symbol or an instance of a class.
  */
 export function encodeState(state: unknown, where: string): Uint8Array {
+  if (isFlat(state)) return encodeFlat(state, getIntegrity(state));
   return new StateEncoder(state, where).next(Infinity) ?? NO_BYTES;
 }
 
@@ -118,6 +106,10 @@ export function encodeRowValue(given: unknown, where: string, rules: number): En
     const value = writeSimple(new ByteWriter(16), given).finish();
     return { objects: undefined, value, valueWeight: value.length };
   }
+  if (isFlat(given)) {
+    const value = encodeFlat(given, INTEGRITY.frozen);
+    return { objects: rules >= 2 ? [given] : undefined, value, valueWeight: value.length };
+  }
   const encoder = new StateEncoder(given, where, rules);
   const value = encoder.next(Infinity) ?? NO_BYTES;
   const { objects } = encoder;
@@ -125,15 +117,16 @@ export function encodeRowValue(given: unknown, where: string, rules: number): En
   return { objects, value, valueWeight: value.length + weighHoles(encoder.holeCount) };
 }
 
-/** A primitive that needs no check. */
-type Simple = undefined | null | boolean | number | string;
-
-const isSimple = (value: unknown): value is Simple =>
-  typeof value === 'number' ||
-  typeof value === 'string' ||
-  typeof value === 'boolean' ||
-  value === undefined ||
-  value === null;
+/** Writes the same bytes as {@link StateEncoder}, without its bookkeeping for a graph of objects. */
+function encodeFlat(flat: Readonly<Record<string, Simple>>, integrity: number): Uint8Array {
+  const keys = Object.keys(flat);
+  const writer = new ByteWriter(128).u8(TAG.object).u8(integrity).u32(keys.length);
+  for (const key of keys) {
+    writeText(writer, key);
+    writeSimple(writer, flat[key]);
+  }
+  return writer.finish();
+}
 
 function writeSimple(writer: ByteWriter, value: Simple): ByteWriter {
   // NaN has many representations, and platforms differ in which they produce.

@@ -66,6 +66,10 @@ export class Intake {
     return this.#copies?.get(original as object);
   }
 
+  get copyCount(): number {
+    return this.#copies?.size ?? 0;
+  }
+
   /** Returns the objects that have copies. */
   listOriginals(): readonly object[] {
     return this.#copies ? [...this.#copies.keys()] : [];

@@ -108,10 +108,11 @@ function findLossOfProperties(object: object, place: 'field' | 'row'): Fault | u
 }
 
 function findLossOfMemory(memory: object): Fault | undefined {
-  const name = getClassName(memory);
-  // Most libraries return a Buffer where they promise a Uint8Array.
-  if (Reflect.getPrototypeOf(memory) !== getMemoryClass(memory)!.prototype && name !== 'Buffer')
-    return describeSubclass(name ?? 'an unnamed class');
+  if (Reflect.getPrototypeOf(memory) !== getMemoryClass(memory)!.prototype) {
+    const name = getClassName(memory);
+    // Most libraries return a Buffer where they promise a Uint8Array.
+    if (name !== 'Buffer') return describeSubclass(name ?? 'an unnamed class');
+  }
   if (!ArrayBuffer.isView(memory)) {
     const [extra] = Object.getOwnPropertyNames(memory);
     if (extra !== undefined) return describeExtraProperty(memory, extra);
@@ -151,12 +152,15 @@ const describeExtraProperty = (object: object, key?: string): Fault =>
  * leaves out the properties that no rollback could remove, because all later commands would fail until a restart.
  */
 export function listUnusualFields(instance: object): readonly (string | symbol)[] {
-  return Reflect.ownKeys(instance).filter((key) => {
-    const { configurable, enumerable, value, writable } = Object.getOwnPropertyDescriptor(instance, key)!;
-    return (
-      configurable && (typeof key === 'symbol' || (!(enumerable && writable) && typeof value !== 'function'))
-    );
-  });
+  const unusual: (string | symbol)[] = [];
+  // Each command runs this, and these two lists together cost a third of `Reflect.ownKeys`.
+  for (const name of Object.getOwnPropertyNames(instance)) {
+    const { configurable, enumerable, value, writable } = Object.getOwnPropertyDescriptor(instance, name)!;
+    if (configurable && !(enumerable && writable) && typeof value !== 'function') unusual.push(name);
+  }
+  for (const symbol of Object.getOwnPropertySymbols(instance))
+    if (Object.getOwnPropertyDescriptor(instance, symbol)!.configurable) unusual.push(symbol);
+  return unusual;
 }
 
 export const describeUnusualField = (key: string | symbol): Fault =>

@@ -378,7 +378,8 @@ export class UndoLog implements Recorder, Owner {
   #mayLoseContent(): boolean {
     if (this.#contents)
       for (const { visible } of this.#contents.values()) if (findLoss(visible, 'field')) return true;
-    return haveOverlap(this.listObjects());
+    const count = this.#intake.copyCount + (this.#contents?.size ?? 0);
+    return count > 1 && haveOverlap(this.listObjects());
   }
 
   /** Applies the deletions, and the changes of dates and binary data. That cannot be undone. */

@@ -60,7 +60,10 @@ export class CallContext implements ForbiddenScope {
   }
 }
 
-let current = /* @__PURE__ */ new CallContext(undefined, PROCESS_SOURCES, 'the process');
+/** The context outside of all calls. */
+export const PROCESS_CONTEXT = /* @__PURE__ */ new CallContext(undefined, PROCESS_SOURCES, 'the process');
+
+let current = PROCESS_CONTEXT;
 
 export const getContext = (): CallContext => current;
 

@@ -14,6 +14,7 @@ interface Exchange {
   readonly read: (values: unknown[]) => void;
   readonly write: (values: readonly unknown[]) => void;
   readonly writeConstructors: (values: readonly unknown[]) => void;
+  readonly isInPlace: (values: readonly unknown[]) => boolean;
   readonly replacements: unknown[];
 }
 
@@ -38,6 +39,11 @@ export function installMethods(constructors: Constructors): void {
   // All releases share the methods, so a call from one to another only changes the constructors.
   (hasMethods ? writeConstructors : write)(replacements);
   installed = constructors;
+}
+
+/** Makes the next {@link installMethods} write all methods again, if a call has assigned one of them. */
+export function forgetChangedMethods(): void {
+  if (installed && !exchange!.isInPlace(exchange!.replacements)) installed = undefined;
 }
 
 export function restoreMethods(): void {
@@ -83,6 +89,7 @@ function createExchange(): Exchange {
     read: compile(places.map((place, at) => `values[${at}] = ${place}`)),
     write: compile(writes),
     writeConstructors: compile(writes.slice(0, 2)),
+    isInPlace: compile([`return ${places.map((place, at) => `${place} === values[${at}]`).join(' && ')}`]),
     replacements: groups.flatMap(([, methods]) => Object.values(methods)),
   };
 }

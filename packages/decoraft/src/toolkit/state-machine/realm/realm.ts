@@ -10,6 +10,7 @@
  * - Methods such as `getHours` and `localeCompare` belong to prototypes, which the whole process shares.
  *   `prototypes.ts` exchanges them for the duration of a call, for those of `dates.ts`, `locale.ts` and `temporal.ts`.
  *   Calls are synchronous, so the rest of the program always finds its own methods. It also keeps `Buffer` from its shared pool.
+ *   A batch of calls shares one exchange: see {@link holdRealm}.
  *
  * So each call of a release's code must go through {@link runInContext}, which also gives it fresh modules: see
  * `modules/program.ts`. Logs depend on all behaviour in this folder: a change needs a new `RULES_VERSION`.
@@ -17,12 +18,12 @@
  * A context of `node:vm` would have prototypes of its own. But then `instanceof Map` would fail for each argument
  * and each value of the state, and the simulator could not run in browsers. A realm is not a security boundary.
  */
-import { callGuard, exchangeForbiddenScope, findLackingResource } from '../../base/index.js';
+import { callGuard, exchangeForbiddenScope, findLackingResource, leaveRealm, setRealmExit } from '../../base/index.js';
 import type { Globals } from './globals.js';
-import { installMethods, restoreMethods } from './prototypes.js';
+import { forgetChangedMethods, installMethods, restoreMethods } from './prototypes.js';
 import { Probe, runProbed } from './probes.js';
 import type { ScopeSlot } from './sources.js';
-import { CallContext, getContext, setContext } from './context.js';
+import { CallContext, getContext, PROCESS_CONTEXT, setContext } from './context.js';
 
 export interface Realm {
   /** See `RULES_VERSION`. */
@@ -37,6 +38,8 @@ const REALM = Symbol('realm');
 
 let nativeClone = globalThis.structuredClone;
 let isCloneReplaced = false;
+/** Whether {@link holdRealm} is running. */
+let isHeld = false;
 const faultHandlers = new Set<() => void>();
 
 export function setRealm(type: object, realm: Realm): void {
@@ -96,6 +99,7 @@ export function runInContext<Result>(context: CallContext, code: () => Result): 
 /** The first half of {@link runInContext}. {@link leaveContext} must follow, also if this throws. */
 export function enterContext(context: CallContext): void {
   context.outer = getContext();
+  if (isHeld && context.outer === PROCESS_CONTEXT) reenter(context);
   context.foundNativeClone = !isCloneReplaced;
   context.outerScope = exchangeForbiddenScope(context);
   switchTo(context);
@@ -106,10 +110,43 @@ export function enterContext(context: CallContext): void {
 export function leaveContext({ outer, outerScope, foundNativeClone }: CallContext, error: unknown): void {
   // The stack has overflowed at the call of `enterContext`.
   if (!outer) return;
-  if (isCloneReplaced && foundNativeClone) restoreClone();
-  switchTo(outer);
+  if (outer === PROCESS_CONTEXT) {
+    setContext(outer);
+    if (isHeld) setRealmExit(restoreProcess);
+    else restoreProcess();
+  } else {
+    if (isCloneReplaced && foundNativeClone) restoreClone();
+    switchTo(outer);
+  }
   exchangeForbiddenScope(outerScope);
   if (faultHandlers.size > 0) notifyOfFault(error);
+}
+
+/**
+ * Runs a batch of calls, and leaves the exchanged built-ins in place from one call to the next. Code that calls the
+ * application or a feature between two calls must use `leaveRealm` first.
+ */
+export function holdRealm<Result>(batch: () => Result): Result {
+  const wasHeld = isHeld;
+  isHeld = true;
+  try {
+    return batch();
+  } finally {
+    isHeld = wasHeld;
+    leaveRealm();
+  }
+}
+
+/** Begins a call within {@link holdRealm}. The call must not see a built-in that an earlier one has assigned. */
+function reenter({ clone }: CallContext): void {
+  setRealmExit(undefined);
+  forgetChangedMethods();
+  if (isCloneReplaced && globalThis.structuredClone !== clone) restoreClone();
+}
+
+function restoreProcess(): void {
+  if (isCloneReplaced) restoreClone();
+  restoreMethods();
 }
 
 function replaceClone(clone: typeof structuredClone): void {

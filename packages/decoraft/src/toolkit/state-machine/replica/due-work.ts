@@ -1,4 +1,5 @@
 /** The work that an entry does before its proposal: timers, background work, and the end of sessions. */
+import { leaveRealm } from '../../base/index.js';
 import { isBriefSession, type SessionId } from '../../protocol/index.js';
 import type { PausableWork } from '../entry/pausable.js';
 import type { ReplicaState } from './replica-state.js';
@@ -30,7 +31,9 @@ export function* runDue(state: ReplicaState, limit: number, isIdle: boolean): Pa
   if (isIdle) yield* state.sweeps.runDue();
   if (isIdle && state.upgrades.nextDueMs <= state.time) yield* continueUpgrades(state);
   for (const feature of state.features.all) {
-    if ((feature.nextDueMs ?? Infinity) <= state.time) yield* feature.runDue?.(limit, isIdle) ?? [];
+    if ((feature.nextDueMs ?? Infinity) > state.time) continue;
+    leaveRealm();
+    yield* feature.runDue?.(limit, isIdle) ?? [];
   }
   yield* releaseSessions(state, limit);
 }
@@ -65,6 +68,7 @@ export function* releaseSessions(state: ReplicaState, limit: number): PausableWo
     state.effects.addNotices([{ kind: 'session-over', session: session.id }]);
     if (!(yield* state.commands.endSession(session, left))) return;
     removeSession(state, session.id);
+    leaveRealm();
     for (const feature of state.features.all) feature.sessionRemoved?.(session.id);
     left -= state.semantics.dueWork.perSession;
   }

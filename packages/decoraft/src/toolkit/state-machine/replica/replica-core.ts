@@ -1,11 +1,4 @@
-import {
-  type CheckAccess,
-  concatBytes,
-  DecoraftError,
-  hash128,
-  InvariantViolation,
-  type RowDatabase,
-} from '../../base/index.js';
+import { type CheckAccess, concatBytes, DecoraftError, hash128, InvariantViolation, leaveRealm, type RowDatabase } from '../../base/index.js';
 import {
   type Call,
   type CommandProposal,
@@ -340,6 +333,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> extends Repl
   }
 
   *#runProposal(proposal: Exclude<Proposal, CommandProposal>, entry: LogEntry): PausableWork<Reply> {
+    leaveRealm();
     try {
       this.#assertOwnSession(getSession(proposal));
       return yield* executeProposal(this, proposal, entry);

@@ -1,4 +1,4 @@
-import { NO_BYTES, type Principal } from '../../base/index.js';
+import { leaveRealm, NO_BYTES, type Principal } from '../../base/index.js';
 import type { Call, EventPosition, Outcome, SessionId } from '../../protocol/index.js';
 import { type LogEntry, SUSPENDED, toErrorOutcome } from '../entry/entry-result.js';
 import type { RegisteredMachine } from '../machines/registration.js';
@@ -86,7 +86,10 @@ export class CommandRunner {
   run(call: Call, session: SessionId | undefined, principal: Principal | undefined): Outcome {
     const { codec, dispatcher, features, options } = this.#core;
     const system = features.calls.get(call.machine);
-    if (system) return system.run(call, session, principal);
+    if (system) {
+      leaveRealm();
+      return system.run(call, session, principal);
+    }
     const command = new Command(this.#core, this.nextPosition(session, principal));
     let outcome: Outcome;
     try {
