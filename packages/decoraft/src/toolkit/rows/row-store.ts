@@ -11,6 +11,8 @@ import { digestRow, type RowDigest, RowTotals } from './totals.js';
 
 /** Above this size of the write buffer, no further entry should be applied. */
 const MAX_BUFFERED_BYTES = 16 * 2 ** 20;
+/** Each write collects and sorts a whole batch. So after the database has refused one, this many rows start no other. */
+const SKIPPED_AFTER_REFUSAL = 256;
 
 /**
  * The rows of one state: a database, with a write buffer in front of it. A view freezes the top layer
@@ -28,6 +30,7 @@ export class RowStore {
   /** Set while a writer waits for a view. */
   #progress: PromiseWithResolvers<void> | undefined;
   #isClosed = false;
+  #flushesToSkip = 0;
 
   constructor(database: RowDatabase, totals = new RowTotals()) {
     this.#database = database;
@@ -157,7 +160,9 @@ export class RowStore {
 
   #flush(): void {
     const oldest = this.#findOldest();
-    if (oldest.bytes > 0) this.use((database) => oldest.writeSome(database));
+    if (oldest.bytes === 0) return;
+    if (this.#flushesToSkip > 0) this.#flushesToSkip -= 1;
+    else if (!this.use((database) => oldest.writeSome(database))) this.#flushesToSkip = SKIPPED_AFTER_REFUSAL;
   }
 
   readonly #tryFlush = (): void => {

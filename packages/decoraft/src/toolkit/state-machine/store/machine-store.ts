@@ -106,9 +106,7 @@ export class MachineStore {
     for (let count = 0; ;) {
       const limit = count < expectedCount ? expectedCount - count : count;
       const { rows, stoppedAt } = this.#rows.scan(rest, limit);
-      // A full page does not depend on the rows that follow it.
-      const covered = stoppedAt ? getRangeThrough(rest, stoppedAt.key) : rest;
-      this.core.live.run?.findReads(this.id)?.readRows(covered);
+      this.#dependOnRange(rest, stoppedAt);
       for (const row of rows) {
         if (reads.isActive) reads.read(this.id, ACCESS.content, row.key, row.value);
         yield row;
@@ -117,6 +115,21 @@ export class MachineStore {
       count += rows.length;
       rest = getRangeAfter(range, stoppedAt.key);
     }
+  }
+
+  /** Like {@link scan} for the first `limit` rows, without a generator. `undefined` if they exceed one read. */
+  listFirst(range: RowRange, limit: number): readonly MachineRow[] | undefined {
+    const { reads } = this.core.calls.digest;
+    const { rows, stoppedAt } = this.#rows.scan(range, limit);
+    if (stoppedAt && rows.length < limit) return undefined;
+    this.#dependOnRange(range, stoppedAt);
+    if (reads.isActive) for (const { key, value } of rows) reads.read(this.id, ACCESS.content, key, value);
+    return rows;
+  }
+
+  /** A full page does not depend on the rows that follow it. */
+  #dependOnRange(range: RowRange, stoppedAt: { readonly key: RowKey } | undefined): void {
+    this.core.live.run?.findReads(this.id)?.readRows(stoppedAt ? getRangeThrough(range, stoppedAt.key) : range);
   }
 
   /** Copies or deletes a row of any kind that begins with an owner, outside of a transaction. */

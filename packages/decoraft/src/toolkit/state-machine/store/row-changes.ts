@@ -134,6 +134,11 @@ export class Draft {
     return this.#rows.size === 0 ? this.store.scan(range, expectedCount) : this.#merge(range, expectedCount);
   }
 
+  /** Like `MachineStore.listFirst`. Also returns `undefined` if the draft has changes, which need {@link scan}. */
+  listFirst(range: RowRange, limit: number): readonly MachineRow[] | undefined {
+    return this.#rows.size === 0 ? this.store.listFirst(range, limit) : undefined;
+  }
+
   /** Yields the keys of the changed rows of one instance's tables, in the order of their first writes. */
   *#listTableRows({ after, before }: DirectoryChange): Iterable<TableRow> {
     const heads = [...after.heads, ...before.heads];

@@ -1,14 +1,5 @@
 /** The methods `range` and `page`, which a table and its indexes share. */
-import {
-  checkSelection,
-  DecoraftError,
-  KEY_FILTERS,
-  type KeyRange,
-  type OrderedKey,
-  type PagePredicate,
-  type RowKey,
-  type SelectionOptions,
-} from '../../../base/index.js';
+import { checkSelection, DecoraftError, KEY_FILTERS, type KeyRange, type OrderedKey, type PagePredicate, type RowKey, type RowRange, type SelectionOptions } from '../../../base/index.js';
 import {
   decodeKey,
   encodeKey,
@@ -79,8 +70,7 @@ export class RowOrder<Item extends DecodedRow> implements KeySpace {
     const after = range.after === undefined ? undefined : this.#toPosition(range.after);
     const items: Item[] = [];
     let bytes = 0;
-    const found = this.#rows.scan(toRowRange(this, range, { after }), range.limit);
-    for (const batch of takeBatches(found, range.limit)) {
+    for (const batch of this.#findBatches(toRowRange(this, range, { after }), range.limit)) {
       const contents = batch.map((row) => this.#getContent(row));
       for (let at = 0; at < batch.length; at++) {
         bytes += contents[at]!.valueBytes;
@@ -92,6 +82,12 @@ export class RowOrder<Item extends DecodedRow> implements KeySpace {
       }
     }
     return items;
+  }
+
+  #findBatches(range: RowRange, limit: number): Iterable<readonly MachineRow[]> {
+    // The entries of an index are small, but one batch of all their rows could exceed the heap.
+    const all = this.#index ? undefined : this.#rows.listFirst(range, limit);
+    return all ? [all] : takeBatches(this.#rows.scan(range, limit), limit);
   }
 
   page(range: PageRange & PagePredicate<Item>): TablePage<Item> {

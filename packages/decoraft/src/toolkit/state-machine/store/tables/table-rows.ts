@@ -28,6 +28,10 @@ import { decodeState } from '../../fields/decoder.js';
 /** The bytes that quotas count for each row and each index entry, in addition to its key and value. */
 const OVERHEAD_BYTES = 32;
 
+function addPrefix({ prefix }: TableHead, { from, isReversed, to }: RowRange): RowRange {
+  return { from: prefix + from, to: prefix + to, isReversed };
+}
+
 /**
  * The rows of one table in a draft, by their encoded keys. Keeps the index entries and the head in line with the
  * rows. Checks no permission and no limit: `OpenTable` does that for the user's calls.
@@ -80,11 +84,15 @@ export class TableRows {
   }
 
   /** Like `Draft.scan`, for a range of rows or index entries that is relative to the prefix of this table. */
-  scan({ from, isReversed, to }: RowRange, expectedCount: number): Iterable<MachineRow> {
+  scan(range: RowRange, expectedCount: number): Iterable<MachineRow> {
     const { draft, head } = this;
-    return head
-      ? draft.scan({ from: head.prefix + from, to: head.prefix + to, isReversed }, expectedCount)
-      : [];
+    return head ? draft.scan(addPrefix(head, range), expectedCount) : [];
+  }
+
+  /** Like `Draft.listFirst`, for a range as in {@link scan}. */
+  listFirst(range: RowRange, limit: number): readonly MachineRow[] | undefined {
+    const { draft, head } = this;
+    return head ? draft.listFirst(addPrefix(head, range), limit) : [];
   }
 
   /** Returns the key of a row or entry without the prefix of this table, and without `base`, such as `VALUES`. */
