@@ -49,7 +49,7 @@ export interface ConnectOptions extends ClientCredentials {
    * 30,000 by default. When the session expires, its locks are released, and pending commands and loops over events
    * fail with `SessionExpired`. The client opens a new session, and registers its callbacks and ephemeral entries
    * again. Lower values free the locks of crashed clients sooner. A brief session has no heartbeats, and ends after
-   * this time without a command.
+   * four times this time without a command.
    */
   readonly sessionTimeoutMs?: number;
   /**

@@ -23,6 +23,12 @@ import type { SessionId } from './ids.js';
 /** Marks a session ID as brief, in entries and in snapshots. Log indexes stay below this bit for 140 years. */
 const BRIEF_BIT = 2 ** 52;
 
+/**
+ * The leader ends a brief session after this multiple of its timeout without a command. The session holds no lock, and
+ * a new one costs a further entry, which a page should not pay after each pause of its user.
+ */
+export const BRIEF_TIMEOUT_FACTOR = 4;
+
 export const isBriefSession = (session: SessionId): boolean => session >= BRIEF_BIT;
 
 /** Returns the ID of the session that the entry at `index` opens. */

@@ -17,7 +17,7 @@
  * 6. `canonical-encoding.ts`, `positional/`, `json-values.ts`: encodings of values and arguments.
  */
 export * from './ids.js';
-export { createLeaseError, isBriefSession, toSessionId } from './brief-sessions.js';
+export { BRIEF_TIMEOUT_FACTOR, createLeaseError, isBriefSession, toSessionId } from './brief-sessions.js';
 export type { GroupRoutes } from './routes.js';
 export type * from './schema.js';
 export {
@@ -422,3 +422,5 @@ export {
   toProblem,
 } from './problems.js';
 export { readMany } from './read-many.js';
+export { getShape, type Shape } from './shapes.js';
+export { isUsualValue } from './usual-value.js';

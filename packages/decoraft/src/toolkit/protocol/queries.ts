@@ -83,5 +83,8 @@ export function countQueries(request: Uint8Array): number {
 
 export function decodeQuery(bytes: Uint8Array): QueryRequest {
   const reader = new ByteReader(bytes);
-  return { calls: readCalls(reader), ...readFreshness(reader), ...(reader.u8() === 1 && { isRetry: true }) };
+  const calls = readCalls(reader);
+  const { cluster, consistency, minIndex } = readFreshness(reader);
+  const request = { calls, consistency, cluster, minIndex };
+  return reader.u8() === 1 ? { ...request, isRetry: true } : request;
 }

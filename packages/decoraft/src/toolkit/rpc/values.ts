@@ -20,10 +20,11 @@ import { TaggedValue, VALUE_TAGS } from './msgpack-extensions.js';
  * Encodes data, as `base/data.ts` defines it. {@link decodeValue} accepts every result. Holes of arrays become
  * `undefined`, and objects keep only their own enumerable properties.
  *
+ * @param proof Set only if `isUsualValue` has just accepted the value, which then needs no further check.
  * @throws DecoraftError `InvalidArgument` with the path of a part that is not data, or is above the limits.
  */
-export function encodeValue(value: unknown): Uint8Array {
-  const prepared = toWireValue(value);
+export function encodeValue(value: unknown, proof?: 'usual'): Uint8Array {
+  const prepared = proof === 'usual' ? value : toWireValue(value);
   try {
     return pack(prepared);
   } catch (cause) {

@@ -11,19 +11,7 @@ import {
   RevealedSecrets,
   unreachable,
 } from '../base/index.js';
-import {
-  checkValue,
-  dropUndeclared,
-  getInputParameters,
-  type InputParameter,
-  parseInput,
-  readCall,
-  type Schema,
-  type ServiceMethod,
-  type ServiceTable,
-  createSlowSubscriberError,
-  MAX_EVENT_DELAY_MS,
-} from '../protocol/index.js';
+import { checkValue, createSlowSubscriberError, dropUndeclared, getInputParameters, getShape, type InputParameter, isUsualValue, MAX_EVENT_DELAY_MS, parseInput, readCall, type Schema, type ServiceMethod, type ServiceTable } from '../protocol/index.js';
 import { type CallContext, decodeValue, encodeValue, type Method, Refusal } from '../rpc/index.js';
 import {
   bindEvent,
@@ -148,6 +136,7 @@ function encodeResult({ method, table, where }: Procedure, value: unknown): Uint
   try {
     // The compiler lets a function of the type `() => void` return anything.
     const result = method.result.kind === 'void' ? undefined : value;
+    if (isUsualValue(result, getShape([method.result], table.types))) return encodeValue(result, 'usual');
     return encodeValue(dropUndeclared(method.result, table.types, result, { takesNaN: true }));
   } catch (cause) {
     const message = `${where} returned a value that cannot be encoded: ${getErrorMessage(cause)}`;

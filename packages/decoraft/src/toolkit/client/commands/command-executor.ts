@@ -10,16 +10,7 @@ import {
   type Resolvers,
   WaitQueue,
 } from '../../base/index.js';
-import {
-  type ClientProposal,
-  encodeClientProposal,
-  GROUP_METHOD,
-  isBriefSession,
-  type Reply,
-  type RequestId,
-  type SessionId,
-  type SlotRange,
-} from '../../protocol/index.js';
+import { BRIEF_TIMEOUT_FACTOR, type ClientProposal, encodeClientProposal, GROUP_METHOD, isBriefSession, type Reply, type RequestId, type SessionId, type SlotRange } from '../../protocol/index.js';
 import { methodId } from '../../rpc/index.js';
 import type { CallArguments } from '../connection/contracts.js';
 import {
@@ -44,8 +35,8 @@ import { needsLease, type SessionExpired, SessionManager } from './session.js';
 
 const TEMPORARY: ReadonlySet<ErrorCode> = new Set(['Unavailable', 'Indeterminate', 'Overloaded']);
 const PROPOSE = methodId(GROUP_METHOD.propose);
-/** A brief session is replaced after this part of its timeout without a command. The rest is left for retries. */
-const BRIEF_IDLE_SHARE = 1 / 3;
+/** A brief session is replaced after this multiple of its timeout without a command. The rest is left for retries. */
+const BRIEF_IDLE_FACTOR = BRIEF_TIMEOUT_FACTOR - 2 / 3;
 
 export interface CommandExecutorOptions extends GroupCallContext {
   readonly sessionTimeoutMs: number;
@@ -309,7 +300,7 @@ export class CommandExecutor {
   #useBriefSession(): void {
     const { ports, sessionTimeoutMs } = this.#options;
     const nowMs = ports.clock.monotonicMs();
-    const isStale = this.#pending.size === 0 && nowMs - this.#usedMs > BRIEF_IDLE_SHARE * sessionTimeoutMs;
+    const isStale = this.#pending.size === 0 && nowMs - this.#usedMs > BRIEF_IDLE_FACTOR * sessionTimeoutMs;
     this.#usedMs = nowMs;
     if (isStale || this.#needsLease) void this.#leaveBriefSession();
   }

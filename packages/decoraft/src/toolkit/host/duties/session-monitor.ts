@@ -1,5 +1,5 @@
 import type { Principal } from '../../base/index.js';
-import type { SessionId } from '../../protocol/index.js';
+import { BRIEF_TIMEOUT_FACTOR, isBriefSession, type SessionId } from '../../protocol/index.js';
 
 /** Clients choose their timeout, so a revoked one could otherwise keep its locks and sessions for weeks. */
 const REVOKED_TIMEOUT_MS = 30_000;
@@ -44,8 +44,9 @@ export class SessionMonitor {
     for (const { id, principal, timeoutMs } of sessions) {
       alive.add(id);
       const seenMs = this.#lastSeenMs.get(id);
+      const maxIdleMs = isBriefSession(id) ? BRIEF_TIMEOUT_FACTOR * timeoutMs : timeoutMs;
       if (seenMs === undefined) this.touch(id, nowMs);
-      else if (nowMs - seenMs > timeoutMs) expired.push(id);
+      else if (nowMs - seenMs > maxIdleMs) expired.push(id);
       else if (nowMs - seenMs > REVOKED_TIMEOUT_MS && principal && isRevoked?.(principal)) expired.push(id);
     }
     for (const id of this.#lastSeenMs.keys()) if (!alive.has(id)) this.#lastSeenMs.delete(id);

@@ -24,8 +24,12 @@ export interface SurplusOptions {
 
 /** Returns the idle brief sessions above the quotas of their users, and above the limit of the group. */
 export function selectSurplus({ getAccount, getIdleMs, sessions }: SurplusOptions): readonly SessionId[] {
+  // A group at its limit sorts all sessions every second, so read each idle time only once.
   const sortByUse = (all: readonly Session[]): readonly Session[] =>
-    all.toSorted((left, right) => getIdleMs(left.id) - getIdleMs(right.id));
+    all
+      .map((session) => ({ session, idleMs: getIdleMs(session.id) }))
+      .toSorted((left, right) => left.idleMs - right.idleMs)
+      .map(({ session }) => session);
   const surplus = new Set<Session>();
   for (const user of sessions.principals()) {
     const own = sessions.ofPrincipal(user).filter(({ id }) => isBriefSession(id));

@@ -615,6 +615,7 @@ export abstract class StateMachine {
  * data, `decode` for invalid bytes. Decoded values share no memory with the input.
  */
 export interface ValueCodec {
-  encode(value: unknown): Uint8Array;
+  /** With `proof`, the caller has already checked the value, so the codec may skip its own checks. */
+  encode(value: unknown, proof?: 'usual'): Uint8Array;
   decode(bytes: Uint8Array): unknown;
 }

@@ -10,17 +10,7 @@ import {
   type Principal,
   readUserValue,
 } from '../../base/index.js';
-import {
-  type ArgumentsEncoder,
-  type CallTarget,
-  checkArguments,
-  createArgumentsEncoder,
-  type Operation,
-  parseInput,
-  prependContractHash,
-  readCall,
-  readContractHash,
-} from '../../protocol/index.js';
+import { type ArgumentsEncoder, type CallTarget, checkArguments, createArgumentsEncoder, getShape, isUsualValue, type Operation, parseInput, prependContractHash, readCall, readContractHash, type Shape } from '../../protocol/index.js';
 import type { StateMachine, ValueCodec } from '../api/machine.js';
 import { ABORTED } from '../fields/undo-log.js';
 import type { Instances } from './instances.js';
@@ -103,6 +93,8 @@ export class BoundOperation implements CommandMethod, CallTarget {
   readonly #calls: UserCalls;
   /** Set if the method has `input` schemas. */
   readonly #input: Input | undefined;
+  /** The type of the result; `undefined` if the release keeps undeclared properties. */
+  readonly #resultShape: Shape | undefined;
 
   constructor({
     calls,
@@ -130,6 +122,7 @@ export class BoundOperation implements CommandMethod, CallTarget {
     this.needsEntity = this.dropIfMissing || leavesCreationToOthers;
     this.#readOptions = { decode: this.#decode, keepsUndeclared: operation.kind !== 'qry' };
     this.#method = { name: this.own.name, where: this.where, subject: `a @${operation.kind}` };
+    this.#resultShape = trimsOutput(machine) ? getShape([this.own.result], machine.types) : undefined;
     this.#codec = codec;
     this.#calls = calls;
     this.#input = machine.inputs.get(operation.id) && {
@@ -247,6 +240,12 @@ export class BoundOperation implements CommandMethod, CallTarget {
     return this.#dropIfVoid(callMethod(self, this.#method, this.#removeKey(args)));
   }
 
+  /** Trims and encodes the result of a query outside of the log, whose getters may run any number of times. */
+  encodeUnlogged(result: unknown): Uint8Array {
+    if (isUsualValue(result, this.#resultShape)) return this.#codec.encode(result, 'usual');
+    return this.#codec.encode(this.trim(result));
+  }
+
   /** Returns a result of {@link invoke} without its undeclared properties. Runs the getters of the result. */
   trim(result: unknown): unknown {
     const trim = this.own.kind === 'cmd' ? trimCommandOutput : trimOutput;
@@ -255,7 +254,7 @@ export class BoundOperation implements CommandMethod, CallTarget {
 
   /** The compiler lets a function of the type `() => void` return anything. */
   #dropIfVoid(result: unknown): unknown {
-    return this.own.result.kind === 'void' && trimsOutput(this.machine) ? undefined : result;
+    return this.#resultShape?.isVoid ? undefined : result;
   }
 
   #removeKey(args: readonly unknown[]): readonly unknown[] {

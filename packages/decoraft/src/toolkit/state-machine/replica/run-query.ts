@@ -293,7 +293,7 @@ export class QueryRunner {
         return nested.runMethod(() => {
           const result = bound.invoke(self, readArguments());
           if (typeof result !== 'object') return codec.encode(result);
-          return readUserValue(() => codec.encode(bound.trim(run.unwrapResult(result))));
+          return readUserValue(() => bound.encodeUnlogged(run.unwrapResult(result)));
         });
       } catch (thrown) {
         // Copy the error here: live queries must record the reads of its data, and its getters need the limits.
