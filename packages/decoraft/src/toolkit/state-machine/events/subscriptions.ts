@@ -248,17 +248,21 @@ export class Subscriptions {
     return this.#countByEvent.has(prefix) || this.#sinks.some((sink) => sink.takes(prefix));
   }
 
+  /** Like {@link isObserved}, but also counts a local listener, which other replicas lack. */
+  isWanted(machine: MachineId, operation: OperationId): boolean {
+    return this.isObserved(machine, operation) || this.#localListener?.isObserved(machine, operation) === true;
+  }
+
   /**
-   * Calls `make` if the event has subscribers or a local listener. If only the local listener wants it,
-   * errors of `make` are reported to the listener and do not fail the command.
+   * Calls `make` for an event that {@link isWanted} accepts. If only the local listener wants it, errors of `make`
+   * are reported to the listener and do not fail the command.
    */
-  encodeIfObserved<Made>(machine: MachineId, operation: OperationId, make: () => Made): Made | undefined {
+  encodeFor<Made>(machine: MachineId, operation: OperationId, make: () => Made): Made | undefined {
     if (this.isObserved(machine, operation)) return make();
-    if (!this.#localListener?.isObserved(machine, operation)) return undefined;
     try {
       return make();
     } catch (thrown) {
-      this.#localListener.lost(machine, operation, thrown);
+      this.#localListener!.lost(machine, operation, thrown);
       return undefined;
     }
   }

@@ -141,6 +141,8 @@ export const VERSION_1 = {
     overdraft: 2,
     /** This many named subscriptions may each use the limits in full. More subscriptions share that total. */
     fullShares: 4,
+    /** Whether digests and quotas take an event from a walk over its value, instead of its encoding: `event-walk.ts`. */
+    areWalked: false,
   },
 
   quotas: {

@@ -26,6 +26,7 @@ import { assertInvariant } from '../../base/index.js';
 import { VERSION_1 } from './version-1.js';
 import { VERSION_2 } from './version-2.js';
 import { VERSION_3 } from './version-3.js';
+import { VERSION_4 } from './version-4.js';
 
 /** The rules and constants by which a log becomes a state. */
 export type Semantics = Readonly<typeof VERSION_1>;
@@ -40,7 +41,7 @@ export interface SemanticsSource {
 export const FIRST_SEMANTICS: Semantics = VERSION_1;
 
 /** All versions that this release can run, the oldest first. Their numbers have no gaps. */
-export const SEMANTICS_VERSIONS: readonly Semantics[] = [VERSION_1, VERSION_2, VERSION_3];
+export const SEMANTICS_VERSIONS: readonly Semantics[] = [VERSION_1, VERSION_2, VERSION_3, VERSION_4];
 
 export function getNewestSemantics(): Semantics {
   return SEMANTICS_VERSIONS.at(-1)!;

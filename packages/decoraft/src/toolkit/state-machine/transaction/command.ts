@@ -7,6 +7,7 @@ import type { CommandCause, Message } from '../entry/delivery.js';
 import type { Shortage } from '../entry/shortage.js';
 import type { CommandPosition } from '../entry/position.js';
 import type { NotifyingCommand } from '../events/bind-events.js';
+import { checkEvent } from '../events/checked-event.js';
 import { subscriptionKey } from '../events/event-keys.js';
 import type { CommandMethod, InstanceCall } from '../instances/command-method.js';
 import type { ObstructedCommand } from '../quotas/obstacles.js';
@@ -246,25 +247,22 @@ export class InstanceChange implements Running, NotifyingCommand {
     const { command } = this;
     const { codec, machines, subscriptions } = this.group;
     const id = event.id as OperationId;
-    // Encode even without subscribers: whether the command fails or runs again must not depend on them.
-    const encoded = command.canRollBack ? codec.encode(value) : undefined;
-    const encodedParameters = encoded && parameters.length > 0 ? codec.encode(parameters) : NO_BYTES;
+    const isWanted = subscriptions.isWanted(source.id, id);
+    // Check even without subscribers: whether the command fails or runs again must not depend on them.
+    const checked = checkEvent(command, codec, { parameters, value, isWanted });
     // Count an event only once the group has activated it, because replicas whose build lacks it cannot count
     // it. Until then it has no subscribers, but may have local observers.
     const isCounted = machines.activations.of(source.id)?.operations.has(id) !== false;
     const ordinal = command.ordinals.next + command.eventCount + (isCounted ? 0 : command.events.length);
     if (isCounted) {
       command.eventCount += 1;
-      command.totals.eventBytes += encodedParameters.length + (encoded?.length ?? 0);
-      command.eventDigest ??= new Digest();
-      command.eventDigest
-        .addWord(id)
-        .addBytes(encodedParameters)
-        .addBytes(encoded ?? NO_BYTES);
+      command.totals.eventBytes += checked.bytes;
+      checked.addTo((command.eventDigest ??= new Digest()).addWord(id));
     }
-    const notification = subscriptions.encodeIfObserved(source.id, id, () => {
-      const all = source.key === undefined ? parameters : [source.key, ...parameters];
-      return { key: subscriptionKey(source.id, id, all), ordinal, value: encoded ?? codec.encode(value) };
+    if (!isWanted) return;
+    const notification = subscriptions.encodeFor(source.id, id, () => {
+      const all = source.key === undefined ? checked.parameters : [source.key, ...checked.parameters];
+      return { key: subscriptionKey(source.id, id, all), ordinal, value: checked.encode() };
     });
     if (notification) command.events.push(notification);
   }

@@ -1,0 +1,8 @@
+/** The fourth version of the semantics. Logs depend on each value here, so never change one: see `versions.ts`. */
+import { VERSION_3 } from './version-3.js';
+
+export const VERSION_4: typeof VERSION_3 = {
+  ...VERSION_3,
+  version: 4,
+  events: { ...VERSION_3.events, areWalked: true },
+};
