@@ -1,4 +1,4 @@
-import { ByteReader, ByteWriter, type Clock, type DecoraftError, type Resolvers } from '../base/index.js';
+import { areEqualBytes, ByteReader, ByteWriter, type Clock, type DecoraftError, type Resolvers } from '../base/index.js';
 import type { Dialer } from './connection.js';
 import type { ClientCredentials } from './credentials.js';
 import type { RpcLimits } from './limits.js';
@@ -24,6 +24,39 @@ export function encodeMetadata(metadata: Metadata | undefined): Uint8Array | und
   const writer = new ByteWriter().u16(entries.length);
   for (const [key, value] of entries) writer.text(key).text(value);
   return writer.finish();
+}
+
+/** Larger metadata, such as that of a trace, rarely repeats, and would stay in memory for each connection. */
+const MAX_REPEATED_BYTES = 64;
+
+/** Encodes or decodes the metadata of one connection. Each command of a session has the same, so this keeps the last. */
+export class MetadataCodec {
+  #metadata: Metadata | undefined;
+  #bytes: Uint8Array | undefined;
+
+  /** Like {@link encodeMetadata}. Only keeps a frozen object, because any other may change. */
+  encode(metadata: Metadata | undefined): Uint8Array | undefined {
+    if (!metadata) return undefined;
+    if (metadata === this.#metadata) return this.#bytes;
+    const bytes = encodeMetadata(metadata);
+    if (bytes && Object.isFrozen(metadata)) this.#keep(metadata, bytes);
+    return bytes;
+  }
+
+  /** Like {@link decodeMetadata}. The result is frozen, because several calls may share it. */
+  decode(bytes: Uint8Array): Metadata {
+    if (areEqualBytes(bytes, this.#bytes)) return this.#metadata!;
+    const metadata = Object.freeze(decodeMetadata(bytes));
+    this.#keep(metadata, bytes);
+    return metadata;
+  }
+
+  #keep(metadata: Metadata, bytes: Uint8Array): void {
+    if (bytes.length > MAX_REPEATED_BYTES) return;
+    this.#metadata = metadata;
+    // A view would keep its whole buffer in memory.
+    this.#bytes = new Uint8Array(bytes);
+  }
 }
 
 /** Throws MalformedBytes. The result has no prototype, so keys like `constructor` are plain keys. */

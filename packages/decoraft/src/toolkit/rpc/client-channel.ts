@@ -8,14 +8,7 @@ import {
   type Resolvers,
   type Timer,
 } from '../base/index.js';
-import {
-  type CallOptions,
-  type Channel,
-  type ChannelOptions,
-  encodeMetadata,
-  mergeMetadata,
-  type Probe,
-} from './channel.js';
+import { type CallOptions, type Channel, type ChannelOptions, mergeMetadata, MetadataCodec, type Probe } from './channel.js';
 import {
   type PendingRequest,
   PendingRequests,
@@ -92,6 +85,7 @@ export class ClientChannel implements Channel, ChannelLoad {
   readonly #requests = new PendingRequests();
   readonly #closed = Promise.withResolvers<DecoraftError>();
   readonly #parts = new PartJoiner();
+  readonly #metadataCodec = new MetadataCodec();
   /** Monotonic time of the last message or part. */
   #receivedMs: number;
   #messageCount = 0;
@@ -353,7 +347,7 @@ export class ClientChannel implements Channel, ChannelLoad {
       service,
       method,
       remainingMs: timeoutMs === Infinity ? undefined : timeoutMs,
-      metadata: kind === 'send' ? undefined : encodeMetadata(mergeMetadata(this.#metadata, metadata)),
+      metadata: kind === 'send' ? undefined : this.#metadataCodec.encode(mergeMetadata(this.#metadata, metadata)),
       creditBytes: this.#streamWindowBytes,
       payload,
     };

@@ -21,6 +21,12 @@ export interface WebSocketLike {
   readonly bufferedAmount: number;
   /** Only `ws` calls `onWritten`. */
   send(data: Uint8Array, onWritten?: () => void): void;
+  /**
+   * A cheaper way to send short messages on Node.js: see `short-frames.ts`.
+   *
+   * @internal
+   */
+  readonly shortFrames?: { trySend(data: Uint8Array, onWritten: (() => void) | undefined): boolean } | undefined;
   close(code?: number, reason?: string): void;
   addEventListener(
     type: 'open' | 'message' | 'error' | 'close',
@@ -252,7 +258,7 @@ class WebSocketConnection implements Connection {
   }
 
   send(message: Uint8Array, onWritten?: () => void): void {
-    this.#socket.send(message, onWritten);
+    if (!this.#socket.shortFrames?.trySend(message, onWritten)) this.#socket.send(message, onWritten);
     this.#poll();
   }
 

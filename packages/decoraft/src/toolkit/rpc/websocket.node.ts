@@ -4,6 +4,7 @@ import { WebSocket } from 'ws';
 import { BufferPool } from './buffer-pool.js';
 import { connectWithRing } from './read-ring.js';
 import type * as ClientTls from './security/client-tls.js';
+import { SHARES_SOCKET, ShortFrames } from './short-frames.js';
 import type { PrepareSocket, WebSocketConstructor, WebSocketOptions } from './websocket-dialer.js';
 
 /**
@@ -14,8 +15,11 @@ import type { PrepareSocket, WebSocketConstructor, WebSocketOptions } from './we
  * choose them anyway.
  */
 class UnmaskedWebSocket extends WebSocket {
+  shortFrames: ShortFrames | undefined;
+
   constructor(url: string, protocols: string[], options: WebSocketOptions) {
     super(url, protocols, { ...options, generateMask: (mask) => void mask.writeInt32LE(0) });
+    if (SHARES_SOCKET) this.once('upgrade', ({ socket }) => (this.shortFrames = new ShortFrames(this, socket, 'client')));
   }
 }
 

@@ -33,6 +33,11 @@ import { VisitorTime } from './visitors/time.js';
 
 /** Work cannot be interrupted, so the last call of a slice may exceed this time. */
 const SLICE_MS = 4;
+/**
+ * After this much work, the next turn of the event loop begins a new slice. Otherwise short turns would add up to a
+ * whole slice, and the next requests would wait in queues although no turn has been long.
+ */
+const RENEWAL_MS = 0.5;
 /** Work that costs more when split, such as checking a batch of commands, is only split after this time. */
 export const LONG_SLICE_MS = 20;
 /**
@@ -337,7 +342,7 @@ export class WorkScheduler {
     const durationMs = nowMs - this.#startMs!;
     this.totalMs += durationMs;
     this.#startMs = undefined;
-    if (!this.hasTime) this.#planSlice();
+    if (this.totalMs - this.#sliceStartMs >= RENEWAL_MS) this.#planSlice();
     const kind = this.#kind;
     if (kind === undefined) return;
     const source = this.#source;

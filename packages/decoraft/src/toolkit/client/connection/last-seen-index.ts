@@ -34,6 +34,7 @@ export class LastSeenIndex {
   #cluster = 0;
   #index = 0;
   #isConfirmed = false;
+  #sessionMetadata: Metadata | undefined;
 
   /**
    * @param token The initial read token.
@@ -67,7 +68,9 @@ export class LastSeenIndex {
 
   /** The metadata of every request that names a session, so that no other cluster serves it. */
   get sessionMetadata(): Metadata | undefined {
-    return this.#cluster === 0 ? undefined : { [SESSION_CLUSTER]: String(this.#cluster) };
+    if (this.#cluster === 0) return undefined;
+    // Frozen, so that a channel encodes it only once.
+    return (this.#sessionMetadata ??= Object.freeze({ [SESSION_CLUSTER]: String(this.#cluster) }));
   }
 
   /** Records the index of an event. No cluster check is needed: its session belongs to the known cluster. */

@@ -79,7 +79,7 @@ export class Duties {
   }
 
   listCallChecks(): readonly FindRefusal[] {
-    return this.#checking.flatMap((duty) => duty.getCallCheck?.() ?? []);
+    return this.#checking.map((duty) => duty.getCallCheck?.()).filter((check) => check !== undefined);
   }
 
   describe(node: RaftNode): Partial<GroupInfo> {

@@ -94,9 +94,8 @@ class AdmissionController {
     try {
       const result = work();
       // Keep only the size of the payload, not the payload itself.
-      if (result instanceof Promise) return this.#releaseAfter(result, admitted);
-      this.#throughput.completed(bytes, nowMs, count);
-      this.#release(admitted);
+      if (result instanceof Promise) this.#releaseAfter(result, admitted);
+      else this.#complete(admitted, nowMs);
       return result;
     } catch (thrown) {
       this.#release(admitted);
@@ -104,17 +103,17 @@ class AdmissionController {
     }
   }
 
-  async #releaseAfter(
-    work: Promise<Uint8Array>,
-    admitted: WaitQueueEntry<AdmittedRequest>,
-  ): Promise<Uint8Array> {
-    try {
-      const result = await work;
-      this.#throughput.completed(admitted.item.bytes, this.#clock.monotonicMs(), admitted.item.count);
-      return result;
-    } finally {
-      this.#release(admitted);
-    }
+  /** Does not chain `work`, so that the reply leaves without further microtasks. */
+  #releaseAfter(work: Promise<Uint8Array>, admitted: WaitQueueEntry<AdmittedRequest>): void {
+    work.then(
+      () => this.#complete(admitted, this.#clock.monotonicMs()),
+      () => this.#release(admitted),
+    );
+  }
+
+  #complete(admitted: WaitQueueEntry<AdmittedRequest>, nowMs: number): void {
+    this.#throughput.completed(admitted.item.bytes, nowMs, admitted.item.count);
+    this.#release(admitted);
   }
 
   /** The start of the oldest pending request, and the number of all pending ones. */

@@ -17,7 +17,7 @@ import {
   StreamScope,
   type TryAcquireOptions,
 } from '../../base/index.js';
-import { decodeMetadata, type Metadata, NO_METADATA } from '../channel.js';
+import { type Metadata, MetadataCodec, NO_METADATA } from '../channel.js';
 import type { RequestFrame } from '../frames.js';
 import type { RpcLimits } from '../limits.js';
 import { findWorkRefusal, type Gate, type Pass, type IdentifiedConnection } from '../security/gate.js';
@@ -119,6 +119,7 @@ export class Dispatcher {
   readonly #requestStreams: IncomingRequestStreams;
   readonly #limiter: ConnectionLimiter;
   readonly #waiting: WaitingRequests;
+  readonly #metadataCodec = new MetadataCodec();
   /** Handlers that have not settled, including those of cancelled requests. */
   #callCount = 0;
   #streamCount = 0;
@@ -494,7 +495,7 @@ export class Dispatcher {
     if (tooLarge) throw tooLarge;
     const { clock, scheduler } = this.#scope;
     const deadlineMs = remainingMs === undefined ? Infinity : (nowMs ?? clock.monotonicMs()) + remainingMs;
-    const decoded = metadata ? decodeMetadata(metadata) : NO_METADATA;
+    const decoded = metadata ? this.#metadataCodec.decode(metadata) : NO_METADATA;
     const pass = this.#identified.begin(decoded);
     if (registered.bare.scheduling !== 'none') scheduler.overruns.recordCall(pass.account?.id);
     if (pass.caller) admit(pass, registered, payload);

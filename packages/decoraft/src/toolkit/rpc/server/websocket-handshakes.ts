@@ -16,6 +16,7 @@ import type { RpcLimits } from '../limits.js';
 import { logRefusal } from '../security/access.js';
 import type { Seat } from '../security/seats.js';
 import { getClientCertificate } from '../security/server-tls.js';
+import { SHARES_SOCKET, ShortFrames } from '../short-frames.js';
 import { webSocketOptions } from '../websocket-dialer.js';
 import { buffers } from '../websocket.node.js';
 import { getRemoteAddress, NodeRequest } from './http-exchange.js';
@@ -210,10 +211,12 @@ class AcceptedWebSocket implements AcceptedConnection {
   readonly socket: Duplex;
   readonly remoteAddress: string;
   readonly #webSocket: WebSocket;
+  readonly #shortFrames: ShortFrames | undefined;
   readonly #onDrained: () => void;
 
   constructor(webSocket: WebSocket, socket: Duplex, remoteAddress: string, onDrained: () => void) {
     this.#webSocket = webSocket;
+    this.#shortFrames = SHARES_SOCKET ? new ShortFrames(webSocket, socket, 'server') : undefined;
     this.socket = socket;
     this.remoteAddress = remoteAddress;
     this.#onDrained = onDrained;
@@ -224,6 +227,7 @@ class AcceptedWebSocket implements AcceptedConnection {
   }
 
   send(message: Uint8Array, onWritten?: () => void): void {
+    if (!onWritten && this.#shortFrames?.trySend(message, this.#onDrained)) return;
     this.#webSocket.send(message, () => {
       onWritten?.();
       this.#onDrained();
