@@ -17,13 +17,27 @@ describe('a page', () => {
     await cluster.during(desk.note('one'));
     await cluster.during(new ReplicatedMapClient(page, 'map').set('plain', 1));
     expect(countSessions()).toEqual({ brief: 1, leases: 0 });
-    await cluster.pass(33_000, 100);
+    await cluster.pass(123_000, 500);
     expect(countSessions()).toEqual({ brief: 0, leases: 0 });
     expect(await cluster.during(desk.note('two'))).toBe(2);
     const { appliedIndex } = cluster.node('a');
     await cluster.during(page.close());
     expect(cluster.node('a').appliedIndex).toBe(appliedIndex);
     expect(ended).toEqual([]);
+  });
+
+  it.each([
+    [12, 1],
+    [95, 1],
+    [105, 2],
+  ])('that edits after a pause of %i s causes %i entries', async (seconds, entries) => {
+    const { cluster, open } = await startSite();
+    const { desk } = await open();
+    await cluster.during(desk.note('one'));
+    await cluster.pass(1_000 * seconds, 500);
+    const { appliedIndex } = cluster.node('a');
+    expect(await cluster.during(desk.note('two'))).toBe(2);
+    expect(cluster.node('a').appliedIndex - appliedIndex).toBe(entries);
   });
 
   it.each(['first', 'later'])(
@@ -89,7 +103,7 @@ describe('a page', () => {
       expect(error).toMatchObject({ code: 'Indeterminate' });
       const deliver = link.cut();
       // Without a deadline on the node, as after a pause in the network.
-      if (next === 'pauses') await cluster.pass(1_000);
+      if (next === 'pauses') await cluster.pass(16_000, 100);
       else await cluster.during(desk.onNoted().ready);
       await cluster.during(desk.note('next'));
       deliver();

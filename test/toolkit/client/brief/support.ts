@@ -1,6 +1,6 @@
 import { Locks, ReplicatedMap } from '@decoraft/collections';
 import type { Cluster, ConnectOptions, Dialer } from 'decoraft/client';
-import { createRefusal } from 'decoraft/internal/base';
+import { createRefusal, noopLogger } from 'decoraft/internal/base';
 import type { NodeDescription } from 'decoraft/internal/node';
 import { getSlot, isBriefSession, SLOT_COUNT } from 'decoraft/internal/protocol';
 import type { Connection } from 'decoraft/internal/rpc';
@@ -72,12 +72,12 @@ export class Link implements Dialer {
 }
 
 /** Starts one node, on which each token is the ID of a user. */
-export async function startSite(more: Partial<NodeDescription> = {}) {
+export async function startSite(more: Partial<NodeDescription> = {}, logger = noopLogger) {
   // The network in memory has no TLS, which would identify the node.
   const caller = { certificate: { commonName: 'a', uris: ['decoraft://cluster/a'] }, remoteAddress: 'a:1' };
   const dial: Dialer['dial'] = async (_, events) =>
     cluster.assembled('a').server.connect(caller, events).connection;
-  const cluster: VirtualCluster = new VirtualCluster({}, { dialer: () => ({ dial }) });
+  const cluster: VirtualCluster = new VirtualCluster({}, { dialer: () => ({ dial }), logger });
   onTestFinished(() => cluster.close());
   const start = async (): Promise<void> => {
     await cluster.startNode('a', {

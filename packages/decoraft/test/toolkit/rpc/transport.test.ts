@@ -61,6 +61,16 @@ describe.each(transports)('a transport $name', ({ create }) => {
     return { client, server, clientEar, serverEar };
   }
 
+  test('keeps the order of messages at the limits of each form of frame', async () => {
+    const { client, server, clientEar, serverEar } = await connect();
+    const lengths = [125, 200_000, 126, 127, 4_000, 4_001, 1, 65_536, 255, 256];
+    const messages = lengths.map((length, index) => Buffer.alloc(length, index + 1));
+    for (const side of [client, server]) for (const message of messages) side.send(Uint8Array.from(message));
+    await until(() => clientEar.messages.length + serverEar.messages.length === 2 * messages.length);
+    for (const ear of [clientEar, serverEar])
+      expect(ear.messages.map((received, index) => messages[index]!.compare(received))).toEqual(lengths.map(() => 0));
+  });
+
   test('delivers messages both ways, complete and in order', async () => {
     const { client, server, clientEar, serverEar } = await connect();
     const messages = Array.from({ length: 200 }, (_, index) => new Uint8Array(index * 7).fill(index));
