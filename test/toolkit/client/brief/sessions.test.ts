@@ -126,7 +126,7 @@ describe.each(['the root', 'a part'])('the change to a lease in %s', (place) => 
     const [, session] = await cluster.during(Promise.all([desk.note('1'), desk.hold('2'), desk.note('3')]));
     expect(isLease(session)).toBe(true);
     expect(await cluster.during(desk.read())).toEqual(['1', '2', '3']);
-    await cluster.pass(40_000, 100);
+    await cluster.pass(125_000, 500);
     expect(countSessions()).toEqual({ brief: 0, leases: 1 });
     expect(await cluster.during(desk.hold('4'))).toBe(session);
   });

@@ -1,6 +1,7 @@
 import { leaveRealm } from 'decoraft/internal/base';
+import { machineId } from 'decoraft/internal/protocol';
 import { findRealm, holdRealm, runPure } from 'decoraft/internal/state-machine';
-import { describe, expect, it } from 'vitest';
+import { beforeEach, describe, expect, it } from 'vitest';
 import { startSite } from '../../client/brief/support.js';
 import { Probe } from './generated/operations.js';
 import { ProbeClient } from './generated/probe.client.js';
@@ -16,7 +17,7 @@ const OWN = readBuiltIns();
 
 async function start() {
   const seen: { readonly by: string; readonly builtIns: readonly unknown[] }[] = [];
-  const note = (by: string): true => seen.push({ by, builtIns: readBuiltIns() }) > 0 || true;
+  const note = (by: string): boolean => seen.push({ by, builtIns: readBuiltIns() }) > 0;
   const site = await startSite(
     { machines: { probe: new Probe() }, authorize: (_, { method }) => note(`authorize ${method}`) },
     { log: (_, message) => void note(message) },
@@ -45,8 +46,15 @@ describe('between the calls of a batch, the process has its own built-ins', () =
 });
 
 describe('a held realm', () => {
-  const call = <Result>(code: () => Result): Result => runPure(findRealm(Probe), code);
-  const REALM = call(readBuiltIns);
+  let realm: ReturnType<typeof findRealm>;
+  let inRealm: readonly unknown[];
+  const call = <Result>(code: () => Result): Result => runPure(realm, code);
+
+  beforeEach(async () => {
+    const { cluster } = await start();
+    realm = findRealm(cluster.node('a').replica.machines.find(machineId('probe'))!.active.instance);
+    inRealm = call(readBuiltIns);
+  });
 
   it('stays in place until the seam, which does nothing within a call', () => {
     const seen = holdRealm(() => {
@@ -56,8 +64,8 @@ describe('a held realm', () => {
       leaveRealm();
       return { between, within, after: readBuiltIns(), again: call(readBuiltIns) };
     });
-    expect(REALM).not.toEqual(OWN);
-    expect(seen).toEqual({ between: REALM, within: REALM, after: OWN, again: REALM });
+    expect(inRealm).not.toEqual(OWN);
+    expect(seen).toEqual({ between: inRealm, within: inRealm, after: OWN, again: inRealm });
   });
 
   it('ends with a batch that throws', () => {
@@ -70,7 +78,7 @@ describe('a held realm', () => {
       call(() => Object.assign(Date.prototype, { getHours: () => 0 }));
       return call(readBuiltIns);
     });
-    expect(seen).toEqual(REALM);
+    expect(seen).toEqual(inRealm);
     expect(readBuiltIns()).toEqual(OWN);
   });
 });
