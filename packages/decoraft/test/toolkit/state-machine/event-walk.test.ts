@@ -55,7 +55,12 @@ it('has the measures on which logs of version 4 depend', () => {
     primitives: [undefined, null, true, -0, Number.NaN, 200, 70_000, 0.5, 2n ** 70n, 'é😀\ud800'],
     objects: new Map<unknown, unknown>([[new Date(1), new Set([Float64Array.of(Number.NaN), new Secret('x')])]]),
   };
-  expect(walk(value).measures).toMatchInlineSnapshot();
+  expect(walk(value).measures).toMatchInlineSnapshot(`
+    {
+      "bytes": 89,
+      "hash": 1337057678,
+    }
+  `);
 });
 
 it.each<[string, unknown]>([
