@@ -1,4 +1,4 @@
-/** `npm run stacks -- keyv` runs Keyv's own test suite and cache-manager, which need Keyv 5. */
+/** `npm run stacks -- keyv` runs cache-manager, and Keyv's own test suite, which needs Keyv 5. */
 import { ReplicatedMap } from '@decoraft/collections';
 import { ReplicatedMapClient } from '@decoraft/collections/client';
 import { KeyvStore } from '@decoraft/collections/keyv';

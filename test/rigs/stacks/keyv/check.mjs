@@ -19,8 +19,8 @@ void test('the example compiles', async () => {
 });
 
 void test('the store passes @keyv/test-suite', async (context) => {
-  // The suite depends on sqlite3, which it never loads.
-  await reader.run('npm install --ignore-scripts @keyv/test-suite@2 vitest@4');
+  // The suite depends on Keyv 5, and on sqlite3, which it never loads.
+  await reader.run('npm install --ignore-scripts @keyv/test-suite@2 keyv@5 cache-manager@7 vitest@4');
   reader.save('keyv.test.mjs', readFileSync(new URL('suite.mjs', import.meta.url), 'utf8'));
   const output = await reader.run('npx vitest run keyv.test', { PEERS: JSON.stringify(await freePeers()) });
   context.diagnostic(/Tests +\d+ passed.*/.exec(output)[0]);
