@@ -4,7 +4,7 @@ import { cpSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSyn
 import { basename, dirname, join } from 'node:path';
 import { globSync } from 'tinyglobby';
 import { runCommand } from './command.js';
-import { extract, ROOT } from './released.js';
+import { extract, git, ROOT } from './released.js';
 
 /** All blocks with the mark `file` form one project. Blocks with the mark `save` form one per page. */
 const FILE_BLOCK = /<!-- (file|save): (\S+\.tsx?) -->\n+```\w+\n([^]*?)^```/gm;
@@ -21,7 +21,6 @@ const MISSING_LIBRARY = /Cannot find module.* '(?!\.|@\/|@?decoraft)/;
 
 const COMPILER_OPTIONS = {
   target: 'es2022',
-  lib: ['es2023', 'dom'],
   module: 'preserve',
   jsx: 'react-jsx',
   types: ['node', 'vite/client', 'vitest/globals'],
@@ -43,7 +42,8 @@ export async function compileDocumentedPrograms(
   saveFiles(scratch, folder);
   const projects = readdirSync(folder);
   symlinkSync(join(ROOT, 'node_modules'), join(folder, 'node_modules'));
-  write(join(folder, 'tsconfig.json'), JSON.stringify({ compilerOptions: COMPILER_OPTIONS }));
+  const compilerOptions = { ...COMPILER_OPTIONS, lib: [...readStarterLib(commit), 'dom'] };
+  write(join(folder, 'tsconfig.json'), JSON.stringify({ compilerOptions }));
   for (const name of projects)
     write(join(folder, name, 'package.json'), JSON.stringify({ name, type: 'module' }));
 
@@ -63,6 +63,12 @@ export async function compileDocumentedPrograms(
     if (classes.length > 0) await run(project, 'generate');
   }
   return new Map([...problems, ...checkTypes(folder)]);
+}
+
+/** The docs of a version may use all built-ins that the `lib` of its starter declares. */
+function readStarterLib(commit: string): readonly string[] {
+  const config = git('show', `${commit}:packages/cli/templates/_tsconfig.json`).toString();
+  return (JSON.parse(config) as { compilerOptions: { lib: string[] } }).compilerOptions.lib;
 }
 
 function saveFiles(from: string, to: string): void {
