@@ -9,7 +9,8 @@ async function start() {
   const probe = new ProbeClient(await cluster.connect(), 'probe');
   await cluster.during(probe.look());
   const nodes = ['a', 'b', 'c'].map((id) => cluster.node(id));
-  const settle = () => cluster.until('all have applied all', () => new Set(nodes.map((node) => node.appliedIndex)).size === 1);
+  const settle = () =>
+    cluster.until('all have applied all', () => new Set(nodes.map((node) => node.appliedIndex)).size === 1);
   return { cluster, nodes, probe, settle };
 }
 
@@ -22,12 +23,16 @@ it('only a replica with an observer encodes an event, and all reach the same sta
   await settle();
   await cluster.until('the event has arrived', () => observed.length > 0);
   expect(observed).toMatchObject([{ value: [{ count: 1 }] }]);
-  expect(encoders.map(({ mock }) => mock.calls.filter(([value]) => Array.isArray(value)).length)).toEqual([1, 0, 0]);
+  expect(encoders.map(({ mock }) => mock.calls.filter(([value]) => Array.isArray(value)).length)).toEqual([
+    1, 0, 0,
+  ]);
   expect(new Set(nodes.map(({ replica, stateHash }) => `${stateHash} ${replica.digest.value}`)).size).toBe(1);
 });
 
 it('an invalid event fails its command although it has no subscriber', async () => {
   const { cluster, probe } = await start();
-  await expect(cluster.during(probe.tellNonsense())).rejects.toThrow('value.parts[0] cannot be encoded: a function');
+  await expect(cluster.during(probe.tellNonsense())).rejects.toThrow(
+    'value.parts[0] cannot be encoded: a function',
+  );
   expect(await cluster.during(probe.tell())).toBe(2);
 });

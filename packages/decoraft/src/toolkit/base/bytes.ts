@@ -196,6 +196,8 @@ export class MalformedBytes extends DecoraftError {
 }
 
 const RECENT_NAMES = 1_024;
+/** Bounds the memory that the texts of other processes can take in {@link recentNames}. */
+const MAX_REPEATED_BYTES = 128;
 /** The results of {@link ByteReader.name}, by a hash of their bytes. */
 const recentNames = Array.from({ length: RECENT_NAMES }, () => '');
 
@@ -257,6 +259,12 @@ export class ByteReader {
     return float64.getFloat64(0, true);
   }
 
+  skip(count: number): this {
+    const at = this.#at;
+    if ((this.#at += count) > this.#bytes.length) this.#throwTooShort(at);
+    return this;
+  }
+
   /** Returns the next `count` bytes as a view of the input. */
   raw(count: number): Uint8Array {
     const at = this.#at;
@@ -271,6 +279,12 @@ export class ByteReader {
 
   text(): string {
     return this.rawText(this.u32());
+  }
+
+  /** Like {@link text}, for a text that most messages repeat, such as the address of a node. */
+  repeatedText(): string {
+    const length = this.u32();
+    return length <= Math.min(MAX_REPEATED_BYTES, this.remaining) ? this.name(length) : this.rawText(length);
   }
 
   /** Reads `length` bytes of UTF-8. */

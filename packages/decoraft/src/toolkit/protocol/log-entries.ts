@@ -483,6 +483,8 @@ export function readPositions(reader: ByteReader): readonly SubscriptionPosition
  * index, perhaps a principal, and the proposal.
  */
 const ENTRY_FORMAT = 6;
+/** The offset of the applied index, after the format and the time. */
+const APPLIED_AT = 9;
 const SEED_BYTES = 16;
 const HEADER_BYTES = 17 + SEED_BYTES;
 /** The approximate size in the log of an entry that has neither a principal nor a content. */
@@ -555,7 +557,7 @@ export function decodeTimestampedProposal(data: Uint8Array): TimestampedProposal
 
 /** Returns the time of an encoded {@link TimestampedProposal}, without decoding the rest. */
 export function readEntryTime(data: Uint8Array): number {
-  return new ByteReader(data.subarray(1)).f64();
+  return new ByteReader(data).skip(1).f64();
 }
 
 /**
@@ -564,16 +566,13 @@ export function readEntryTime(data: Uint8Array): number {
  */
 export function readEntryApplied(data: Uint8Array): number | undefined {
   if (data[0] !== ENTRY_FORMAT || data.length < HEADER_BYTES) return undefined;
-  const reader = new ByteReader(data);
-  reader.u8();
-  reader.f64();
-  return reader.u53();
+  return new ByteReader(data).skip(APPLIED_AT).u53();
 }
 
 /** Returns the leader's digest at the index of {@link readEntryApplied}, if the entry has it. */
 export function readEntryFirstRun(data: Uint8Array): FirstRun | undefined {
   if (data[0] !== ENTRY_FORMAT || (data[HEADER_BYTES]! & HAS_FIRST_RUN) === 0) return undefined;
-  return readFirstRun(new ByteReader(data.subarray(HEADER_BYTES + 1)));
+  return readFirstRun(new ByteReader(data).skip(HEADER_BYTES + 1));
 }
 
 /** Returns the kind of an entry that the leader has proposed for itself, without a principal. Decodes nothing else. */

@@ -118,7 +118,7 @@ function limitReply(reply: Reply, request: 'command' | 'query', maxBytes: number
 export function decodeResponse(bytes: Uint8Array): BatchResponse {
   const reader = new ByteReader(bytes);
   const cluster = reader.u32();
-  const leaderAddress = reader.text() || undefined;
+  const leaderAddress = reader.repeatedText() || undefined;
   const replies: Reply[] = [];
   do replies.push({ index: reader.u53(), term: reader.u53(), outcome: readOutcome(reader) });
   while (reader.remaining > 0);

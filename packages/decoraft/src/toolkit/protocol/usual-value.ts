@@ -38,7 +38,12 @@ function countItems(value: unknown, shape: Shape | undefined, depth: number, cou
   return countProperties(value as Record<string, unknown>, parts?.properties, depth + 1, count + 1);
 }
 
-function countElements(array: readonly unknown[], shape: Shape | undefined, depth: number, before: number): number {
+function countElements(
+  array: readonly unknown[],
+  shape: Shape | undefined,
+  depth: number,
+  before: number,
+): number {
   let count = before;
   for (let at = 0; at < array.length && count <= MAX_VALUE_ITEMS; at++)
     count = countItems(array[at], shape, depth, count);

@@ -1,4 +1,11 @@
-import { areEqualBytes, ByteReader, ByteWriter, type Clock, type DecoraftError, type Resolvers } from '../base/index.js';
+import {
+  areEqualBytes,
+  ByteReader,
+  ByteWriter,
+  type Clock,
+  type DecoraftError,
+  type Resolvers,
+} from '../base/index.js';
 import type { Dialer } from './connection.js';
 import type { ClientCredentials } from './credentials.js';
 import type { RpcLimits } from './limits.js';

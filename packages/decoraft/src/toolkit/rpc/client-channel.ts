@@ -8,7 +8,14 @@ import {
   type Resolvers,
   type Timer,
 } from '../base/index.js';
-import { type CallOptions, type Channel, type ChannelOptions, mergeMetadata, MetadataCodec, type Probe } from './channel.js';
+import {
+  type CallOptions,
+  type Channel,
+  type ChannelOptions,
+  mergeMetadata,
+  MetadataCodec,
+  type Probe,
+} from './channel.js';
 import {
   type PendingRequest,
   PendingRequests,
@@ -347,7 +354,8 @@ export class ClientChannel implements Channel, ChannelLoad {
       service,
       method,
       remainingMs: timeoutMs === Infinity ? undefined : timeoutMs,
-      metadata: kind === 'send' ? undefined : this.#metadataCodec.encode(mergeMetadata(this.#metadata, metadata)),
+      metadata:
+        kind === 'send' ? undefined : this.#metadataCodec.encode(mergeMetadata(this.#metadata, metadata)),
       creditBytes: this.#streamWindowBytes,
       payload,
     };

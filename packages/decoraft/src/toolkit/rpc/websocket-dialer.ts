@@ -26,7 +26,9 @@ export interface WebSocketLike {
    *
    * @internal
    */
-  readonly shortFrames?: { trySend(data: Uint8Array, onWritten: (() => void) | undefined): boolean } | undefined;
+  readonly shortFrames?:
+    | { trySend(data: Uint8Array, onWritten: (() => void) | undefined): boolean }
+    | undefined;
   close(code?: number, reason?: string): void;
   addEventListener(
     type: 'open' | 'message' | 'error' | 'close',

@@ -19,7 +19,8 @@ class UnmaskedWebSocket extends WebSocket {
 
   constructor(url: string, protocols: string[], options: WebSocketOptions) {
     super(url, protocols, { ...options, generateMask: (mask) => void mask.writeInt32LE(0) });
-    if (SHARES_SOCKET) this.once('upgrade', ({ socket }) => (this.shortFrames = new ShortFrames(this, socket, 'client')));
+    if (SHARES_SOCKET)
+      this.once('upgrade', ({ socket }) => (this.shortFrames = new ShortFrames(this, socket, 'client')));
   }
 }
 

@@ -11,7 +11,21 @@ import {
   RevealedSecrets,
   unreachable,
 } from '../base/index.js';
-import { checkValue, createSlowSubscriberError, dropUndeclared, getInputParameters, getShape, type InputParameter, isUsualValue, MAX_EVENT_DELAY_MS, parseInput, readCall, type Schema, type ServiceMethod, type ServiceTable } from '../protocol/index.js';
+import {
+  checkValue,
+  createSlowSubscriberError,
+  dropUndeclared,
+  getInputParameters,
+  getShape,
+  type InputParameter,
+  isUsualValue,
+  MAX_EVENT_DELAY_MS,
+  parseInput,
+  readCall,
+  type Schema,
+  type ServiceMethod,
+  type ServiceTable,
+} from '../protocol/index.js';
 import { type CallContext, decodeValue, encodeValue, type Method, Refusal } from '../rpc/index.js';
 import {
   bindEvent,

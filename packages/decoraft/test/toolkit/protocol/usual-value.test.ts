@@ -10,7 +10,10 @@ const isUsual = (type: string, value: unknown) => isUsualValue(value, getShape([
 it.each<[string, unknown]>([
   ['Row[]', [{ id: 1 }, { tags: ['a'], id: 2, parent: { id: 1, hash: undefined } }]],
   ['Record<string, Row> | undefined', { any: { id: 1 } }],
-  ['{ at: Date; bytes: Uint8Array; more: unknown }', { at: new Date(0), bytes: Uint8Array.of(1), more: { a: [1] } }],
+  [
+    '{ at: Date; bytes: Uint8Array; more: unknown }',
+    { at: new Date(0), bytes: Uint8Array.of(1), more: { a: [1] } },
+  ],
 ])('accepts the usual %s', (type, value) => {
   expect(isUsual(type, value)).toBe(true);
 });

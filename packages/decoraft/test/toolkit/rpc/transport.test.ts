@@ -68,7 +68,9 @@ describe.each(transports)('a transport $name', ({ create }) => {
     for (const side of [client, server]) for (const message of messages) side.send(Uint8Array.from(message));
     await until(() => clientEar.messages.length + serverEar.messages.length === 2 * messages.length);
     for (const ear of [clientEar, serverEar])
-      expect(ear.messages.map((received, index) => messages[index]!.compare(received))).toEqual(lengths.map(() => 0));
+      expect(ear.messages.map((received, index) => messages[index]!.compare(received))).toEqual(
+        lengths.map(() => 0),
+      );
   });
 
   test('delivers messages both ways, complete and in order', async () => {

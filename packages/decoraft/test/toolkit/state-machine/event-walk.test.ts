@@ -9,7 +9,11 @@ function walk(value: unknown, makesCopies = false) {
   const encode = vi.fn(encodeValue);
   const own = new EventWalk({ encode, decode: decodeValue }, makesCopies);
   const copy = own.add(value);
-  return { copy, measures: { hash: own.digest.value, bytes: own.bytes }, encodings: encode.mock.calls.length };
+  return {
+    copy,
+    measures: { hash: own.digest.value, bytes: own.bytes },
+    encodings: encode.mock.calls.length,
+  };
 }
 
 const nest = (levels: number): unknown => (levels === 0 ? 1 : [nest(levels - 1)]);
@@ -53,7 +57,9 @@ it('gives different values different hashes', () => {
 it('has the measures on which logs of version 4 depend', () => {
   const value = {
     primitives: [undefined, null, true, -0, Number.NaN, 200, 70_000, 0.5, 2n ** 70n, 'é😀\ud800'],
-    objects: new Map<unknown, unknown>([[new Date(1), new Set([Float64Array.of(Number.NaN), new Secret('x')])]]),
+    objects: new Map<unknown, unknown>([
+      [new Date(1), new Set([Float64Array.of(Number.NaN), new Secret('x')])],
+    ]),
   };
   expect(walk(value).measures).toMatchInlineSnapshot(`
     {

@@ -10,7 +10,17 @@ import {
   type Resolvers,
   WaitQueue,
 } from '../../base/index.js';
-import { BRIEF_TIMEOUT_FACTOR, type ClientProposal, encodeClientProposal, GROUP_METHOD, isBriefSession, type Reply, type RequestId, type SessionId, type SlotRange } from '../../protocol/index.js';
+import {
+  BRIEF_TIMEOUT_FACTOR,
+  type ClientProposal,
+  encodeClientProposal,
+  GROUP_METHOD,
+  isBriefSession,
+  type Reply,
+  type RequestId,
+  type SessionId,
+  type SlotRange,
+} from '../../protocol/index.js';
 import { methodId } from '../../rpc/index.js';
 import type { CallArguments } from '../connection/contracts.js';
 import {

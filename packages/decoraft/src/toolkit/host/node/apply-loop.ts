@@ -1,7 +1,13 @@
 import { type Clock, leaveRealm, unreachable } from '../../base/index.js';
 import type { MachineDefinition } from '../../protocol/index.js';
 import type { Configuration, Entry, Index, LogStore, Raft, SnapshotMetadata } from '../../raft/index.js';
-import { type DeliveryNotice, describeUpgrade, type Effect, holdRealm, toActivatedOperations } from '../../state-machine/index.js';
+import {
+  type DeliveryNotice,
+  describeUpgrade,
+  type Effect,
+  holdRealm,
+  toActivatedOperations,
+} from '../../state-machine/index.js';
 import type { GroupState, YieldToEventLoop } from '../common/group-state.js';
 import type { Containment } from '../containment/containment.js';
 import type { Verification } from '../verification/verification.js';
@@ -324,7 +330,8 @@ export class ApplyLoop {
     if (this.#isStopped) return;
     // The time of a call that had a fault does not count towards the next snapshot: a replay skips that call.
     if (!group.replica.calls.isSuspended) this.#unreportedMs += pass.durationMs;
-    if (pass.count < entries.length) this.#queue.unshift({ kind: 'entries', entries: entries.slice(pass.count) });
+    if (pass.count < entries.length)
+      this.#queue.unshift({ kind: 'entries', entries: entries.slice(pass.count) });
     const last = entries[pass.count - 1];
     if (!last) return;
     containment.applied(last.index);
@@ -339,7 +346,14 @@ export class ApplyLoop {
 
   #runPass(entries: readonly Entry[]): Pass {
     const { clock, group, listener, proposals, verification } = this.#options;
-    const pass: Pass = { count: 0, bytes: 0, batchedCommands: 0, hasConfiguration: false, notices: [], durationMs: 0 };
+    const pass: Pass = {
+      count: 0,
+      bytes: 0,
+      batchedCommands: 0,
+      hasConfiguration: false,
+      notices: [],
+      durationMs: 0,
+    };
     const startMs = clock.monotonicMs();
     let entryStartMs = startMs - this.#entryMs;
     let nowMs = startMs;

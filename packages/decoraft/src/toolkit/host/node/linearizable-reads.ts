@@ -99,7 +99,10 @@ export class LinearizableReads {
   async linearize(proof: ReadProof = 'round', caller?: ReadCaller): Promise<void> {
     const confirmed = this.#readIndex(proof);
     this.#options.turnSoon();
-    await this.waitApplied(await confirmed, caller);
+    const index = await confirmed;
+    // Most reads find their index applied, and then need no further microtask.
+    if (this.#options.node.replica.appliedIndex >= index) this.#assertCapacity();
+    else await this.waitApplied(index, caller);
     this.#hasCaughtUp = true;
   }
 

@@ -32,7 +32,10 @@ const MAX_OWN_COUNT = 1_024;
 const MAX_OWN_BYTES = 8 * 1024 * 1024;
 
 /** Names each field, because V8 does not optimise a spread with a further property. */
-function addDuration({ effects, index, notices, outcome, replies, term }: Applied, durationMs: number): TimedApplied {
+function addDuration(
+  { effects, index, notices, outcome, replies, term }: Applied,
+  durationMs: number,
+): TimedApplied {
   return { index, term, outcome, replies, effects, notices, durationMs };
 }
 

@@ -165,7 +165,7 @@ export function decodeMessage(bytes: Uint8Array): AddressedMessage {
   reader.u8();
   const cluster = reader.u32();
   const disk = reader.u32();
-  const senderAddress = reader.text();
+  const senderAddress = reader.repeatedText();
   const code = reader.u8();
   const kind = KIND_OF_CODE.get(code);
   if (!kind) throw createMalformedError(`unknown kind of Raft message: ${code}`);
@@ -231,8 +231,8 @@ type RawMessage = Readonly<Record<string, unknown>> & { readonly kind: Message['
 
 /** Repeats the envelope in each case: merging two objects for every message shows in profiles. */
 function readMessage(kind: Message['kind'], reader: ByteReader): RawMessage {
-  const from = reader.text();
-  const to = reader.text();
+  const from = reader.repeatedText();
+  const to = reader.repeatedText();
   const term = reader.u53();
   switch (kind) {
     case 'vote-request': {

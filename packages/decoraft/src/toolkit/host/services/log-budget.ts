@@ -129,7 +129,7 @@ export class LogBudget {
       count: DECAY * earlier.count + keys.length,
       durationMs: DECAY * earlier.durationMs + durationMs,
     });
-    for (const key of new Set(keys)) this.#runs.set(key, addTo(this.#runs.get(key)));
+    for (const key of keys.length > 1 ? new Set(keys) : keys) this.#runs.set(key, addTo(this.#runs.get(key)));
     if (typeof sender === 'number') return;
     this.#userRuns.set(sender, addTo(this.#userRuns.get(sender)));
     this.#onApplied(sender, durationMs);

@@ -1,4 +1,27 @@
-import { type Access, ADMIN_ROLE, assertSynchronous, BACKEND_ROLE, type CallName, CONFIGURED_ROLES, createRefusal, findMissingRole, getErrorMessage, getErrorMessageWithoutCode, isPublic, isReserved, isTrusted, isVisitor, leaveRealm, type Principal, PRINCIPAL_METADATA, type RequestedCall, type ThrottledLogger, toPrincipal, toSharedAccount, toVisitor } from '../../base/index.js';
+import {
+  type Access,
+  ADMIN_ROLE,
+  assertSynchronous,
+  BACKEND_ROLE,
+  type CallName,
+  CONFIGURED_ROLES,
+  createRefusal,
+  findMissingRole,
+  getErrorMessage,
+  getErrorMessageWithoutCode,
+  isPublic,
+  isReserved,
+  isTrusted,
+  isVisitor,
+  leaveRealm,
+  type Principal,
+  PRINCIPAL_METADATA,
+  type RequestedCall,
+  type ThrottledLogger,
+  toPrincipal,
+  toSharedAccount,
+  toVisitor,
+} from '../../base/index.js';
 import type { Metadata } from '../channel.js';
 import type { Caller } from '../service.js';
 import type { Account, Accounts } from './quotas.js';

@@ -28,14 +28,27 @@ import type { Properties } from '../fields/object-graph.js';
 const MAX_PARTS = MAX_VALUE_ITEMS / 4;
 
 /** Precedes each part in the digest, so that `1`, `'1'` and `[1]` differ. */
-const TAG = { number: 1, text: 2, otherPrimitive: 3, array: 4, object: 5, map: 6, set: 7, date: 8, binary: 9, secret: 10 };
+const TAG = {
+  number: 1,
+  text: 2,
+  otherPrimitive: 3,
+  array: 4,
+  object: 5,
+  map: 6,
+  set: 7,
+  date: 8,
+  binary: 9,
+  secret: 10,
+};
 
 /** Ends the walk at a part that the encoder may refuse. */
 const DOUBTFUL = Symbol('decoraft.doubtful');
 
 /** The simulator also runs in browsers, which have no `Buffer`. */
 const countUtf8Bytes: (text: string) => number =
-  typeof Buffer === 'function' ? Buffer.byteLength.bind(Buffer) : (text) => new TextEncoder().encode(text).length;
+  typeof Buffer === 'function'
+    ? Buffer.byteLength.bind(Buffer)
+    : (text) => new TextEncoder().encode(text).length;
 
 export class EventWalk {
   readonly digest = new Digest();

@@ -250,7 +250,9 @@ export class Subscriptions {
 
   /** Like {@link isObserved}, but also counts a local listener, which other replicas lack. */
   isWanted(machine: MachineId, operation: OperationId): boolean {
-    return this.isObserved(machine, operation) || this.#localListener?.isObserved(machine, operation) === true;
+    return (
+      this.isObserved(machine, operation) || this.#localListener?.isObserved(machine, operation) === true
+    );
   }
 
   /**

@@ -4,9 +4,12 @@
  */
 import { getCharCode } from '../../base/index.js';
 
-/** Primes of xxHash. They are odd, so no step loses a difference that the hash has already. */
-const PRIME = 0x9e3779b1;
-const OTHER_PRIME = 0x85ebca77;
+/**
+ * Primes of xxHash. They are odd, so no step loses a difference that the hash has already. As signed integers, they need
+ * no allocation in code that V8 has not optimised yet.
+ */
+const PRIME = 0x9e3779b1 | 0;
+const OTHER_PRIME = 0x85ebca77 | 0;
 
 const float = new DataView(new ArrayBuffer(8));
 

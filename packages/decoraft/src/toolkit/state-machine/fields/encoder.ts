@@ -1,4 +1,20 @@
-import { ByteWriter, DecoraftError, describeNonData, getDataKind, getMemoryClass, hasDataPrototype, isFlat, isSimple, MEMORY_CLASSES, NO_BYTES, normalizeNaN, readSecret, type Secret, type Simple, unreachable } from '../../base/index.js';
+import {
+  ByteWriter,
+  DecoraftError,
+  describeNonData,
+  getDataKind,
+  getMemoryClass,
+  hasDataPrototype,
+  isFlat,
+  isSimple,
+  MEMORY_CLASSES,
+  NO_BYTES,
+  normalizeNaN,
+  readSecret,
+  type Secret,
+  type Simple,
+  unreachable,
+} from '../../base/index.js';
 import { BeforeImages, type CollectionImage, isDense } from './before-images.js';
 import {
   type Container,

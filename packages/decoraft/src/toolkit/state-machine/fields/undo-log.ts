@@ -79,7 +79,7 @@ export class UndoLog implements Recorder, Owner {
     this.#intake = new Intake(getRules(machine.instance), this);
     this.#fields = machine.instance as unknown as Properties;
     this.#names = Object.keys(this.#fields);
-    this.#values = this.#names.map((name) => this.#fields[name]);
+    this.#values = Object.values(this.#fields);
   }
 
   /** Describes the value that has aborted the run, if the state cannot hold it. */

@@ -239,8 +239,13 @@ const immutableHashes = new WeakMap<object, number>();
 
 function hashPath(path: Path): number {
   if (path.hash !== undefined) return path.hash;
+  if (!path.parent) {
+    path.hash = new Digest().addText(String(path.key)).value;
+    return path.hash;
+  }
   const unhashed = [path];
-  for (let step = path.parent; step && step.hash === undefined; step = step.parent) unhashed.push(step);
+  for (let step: Path | undefined = path.parent; step && step.hash === undefined; step = step.parent)
+    unhashed.push(step);
   const digest = new Digest();
   for (let at = unhashed.length - 1; at >= 0; at--) {
     const step = unhashed[at]!;

@@ -10,7 +10,20 @@ import {
   type Principal,
   readUserValue,
 } from '../../base/index.js';
-import { type ArgumentsEncoder, type CallTarget, checkArguments, createArgumentsEncoder, getShape, isUsualValue, type Operation, parseInput, prependContractHash, readCall, readContractHash, type Shape } from '../../protocol/index.js';
+import {
+  type ArgumentsEncoder,
+  type CallTarget,
+  checkArguments,
+  createArgumentsEncoder,
+  getShape,
+  isUsualValue,
+  type Operation,
+  parseInput,
+  prependContractHash,
+  readCall,
+  readContractHash,
+  type Shape,
+} from '../../protocol/index.js';
 import type { StateMachine, ValueCodec } from '../api/machine.js';
 import { ABORTED } from '../fields/undo-log.js';
 import type { Instances } from './instances.js';

@@ -6,6 +6,7 @@
  * and the state of other machines. So it always uses the types of the running release, and a release with rules
  * before version 3 keeps all properties.
  */
+import { isSimple } from '../../base/index.js';
 import { type DropOptions, dropUndeclared, type Operation, type Schema } from '../../protocol/index.js';
 import { getRules } from '../realm/realm.js';
 import type { RegisteredMachine } from './registration.js';
@@ -32,6 +33,7 @@ export function trimEventParameters(
   { parameters, rest }: Operation,
   values: readonly unknown[],
 ): readonly unknown[] {
+  if (values.every(isSimple)) return values;
   const first = machine.hasKeys ? 1 : 0;
   return values.map((value, at) => {
     const parameter = parameters[first + at] ?? rest;

@@ -18,7 +18,13 @@
  * A context of `node:vm` would have prototypes of its own. But then `instanceof Map` would fail for each argument
  * and each value of the state, and the simulator could not run in browsers. A realm is not a security boundary.
  */
-import { callGuard, exchangeForbiddenScope, findLackingResource, leaveRealm, setRealmExit } from '../../base/index.js';
+import {
+  callGuard,
+  exchangeForbiddenScope,
+  findLackingResource,
+  leaveRealm,
+  setRealmExit,
+} from '../../base/index.js';
 import type { Globals } from './globals.js';
 import { forgetChangedMethods, installMethods, restoreMethods } from './prototypes.js';
 import { Probe, runProbed } from './probes.js';

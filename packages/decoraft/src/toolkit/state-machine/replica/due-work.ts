@@ -15,7 +15,7 @@ export function getNextWorkMs(state: ReplicaState): number {
     sweeps.nextDueMs,
     upgrades.nextDueMs,
   );
-  for (const { nextDueMs = Infinity } of state.features.all) dueMs = Math.min(dueMs, nextDueMs);
+  for (const { nextDueMs = Infinity } of state.features.timed) dueMs = Math.min(dueMs, nextDueMs);
   return dueMs;
 }
 
@@ -30,7 +30,7 @@ export function* runDue(state: ReplicaState, limit: number, isIdle: boolean): Pa
   if (isIdle && state.tables.nextDueMs <= state.time) state.tables.collectGarbage();
   if (isIdle) yield* state.sweeps.runDue();
   if (isIdle && state.upgrades.nextDueMs <= state.time) yield* continueUpgrades(state);
-  for (const feature of state.features.all) {
+  for (const feature of state.features.timed) {
     if ((feature.nextDueMs ?? Infinity) > state.time) continue;
     leaveRealm();
     yield* feature.runDue?.(limit, isIdle) ?? [];

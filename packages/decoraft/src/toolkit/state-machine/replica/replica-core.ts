@@ -1,4 +1,12 @@
-import { type CheckAccess, concatBytes, DecoraftError, hash128, InvariantViolation, leaveRealm, type RowDatabase } from '../../base/index.js';
+import {
+  type CheckAccess,
+  concatBytes,
+  DecoraftError,
+  hash128,
+  InvariantViolation,
+  leaveRealm,
+  type RowDatabase,
+} from '../../base/index.js';
 import {
   type Call,
   type CommandProposal,

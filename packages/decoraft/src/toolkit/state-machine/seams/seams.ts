@@ -414,6 +414,8 @@ export interface CommandMeter {
 /** The features of a replica, indexed by hook, so that a command only visits the features that it needs. */
 export class Features {
   readonly all: ReplicaFeature[] = [];
+  /** The features with `nextDueMs`, which each entry reads. */
+  readonly timed: ReplicaFeature[] = [];
   readonly entries = new Map<string, (proposal: Proposal) => EntryResult>();
   readonly calls = new Map<MachineId, SystemCalls>();
   readonly sinks: EventSink[] = [];
@@ -431,6 +433,7 @@ export class Features {
   add(feature: ReplicaFeature): void {
     const { calls, entries, events, holder, ownership, pausedMachines } = feature;
     this.all.push(feature);
+    if ('nextDueMs' in feature) this.timed.push(feature);
     for (const [kind, apply] of Object.entries(entries ?? {}))
       this.entries.set(kind, apply as () => EntryResult);
     if (calls) this.calls.set(calls.machine, calls);

@@ -129,7 +129,9 @@ export class MachineStore {
 
   /** A full page does not depend on the rows that follow it. */
   #dependOnRange(range: RowRange, stoppedAt: { readonly key: RowKey } | undefined): void {
-    this.core.live.run?.findReads(this.id)?.readRows(stoppedAt ? getRangeThrough(range, stoppedAt.key) : range);
+    this.core.live.run
+      ?.findReads(this.id)
+      ?.readRows(stoppedAt ? getRangeThrough(range, stoppedAt.key) : range);
   }
 
   /** Copies or deletes a row of any kind that begins with an owner, outside of a transaction. */

@@ -126,6 +126,8 @@ function addToDigest({ eventDigest, group, instances, result }: Command): void {
 export function announce(command: Command): void {
   const { calls, features } = command.group;
   const { guard } = features;
+  // Only entities have subscribers to check.
+  if (command.instances.length === 1 && !command.first.record) return publish(command);
   const guarded = command.instances.filter(
     ({ machine, record }) => record && guard?.hasSubscribersToCheck(machine),
   );

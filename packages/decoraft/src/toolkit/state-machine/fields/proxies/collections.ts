@@ -102,8 +102,9 @@ export class CollectionHandler extends Handler<Collection> {
     const { pending, source } = this;
     log.beforeWrite(source, key);
     log.noteWrite(this, key, value);
-    if (this.#isKept(key)) {
-      const before = source instanceof Map ? source.get(key) : undefined;
+    const before = source instanceof Map ? source.get(key) : undefined;
+    // A value proves that the source has the key, which saves a second search.
+    if (before === undefined ? this.#isKept(key) : !pending?.hides(key)) {
       log.onRollback(() => insert(source, key, before));
       insert(source, key, value);
     } else if (pending) {

@@ -1,5 +1,15 @@
 /** The methods `range` and `page`, which a table and its indexes share. */
-import { checkSelection, DecoraftError, KEY_FILTERS, type KeyRange, type OrderedKey, type PagePredicate, type RowKey, type RowRange, type SelectionOptions } from '../../../base/index.js';
+import {
+  checkSelection,
+  DecoraftError,
+  KEY_FILTERS,
+  type KeyRange,
+  type OrderedKey,
+  type PagePredicate,
+  type RowKey,
+  type RowRange,
+  type SelectionOptions,
+} from '../../../base/index.js';
 import {
   decodeKey,
   encodeKey,
