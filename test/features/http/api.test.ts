@@ -123,7 +123,7 @@ describe('calls', () => {
       (await cluster.during(new ConfigurationClient(client, 'decoraft.configuration').sessions())).count;
     await Promise.all([1, 2, 3].map(() => send('shop/close', {})));
     expect(await count()).toBe(1);
-    await cluster.pass(32_000, 100);
+    await cluster.pass(122_000, 100);
     expect(await count()).toBe(0);
     await cluster.during(client.close());
   });

@@ -35,6 +35,7 @@ import { SEMANTICS } from './list/semantics.js';
 import { PLAIN_SERVERS } from './list/plain-servers.js';
 import { SERVICES } from './list/services.js';
 import { SUCCESSORS } from './list/successors.js';
+import { SHORT_WAYS } from './list/short-ways.js';
 import { SIMULATOR } from './list/simulator.js';
 import { SNAPSHOTS } from './list/snapshots.js';
 import { SPLITS } from './list/splits.js';
@@ -91,5 +92,6 @@ export const MUTATIONS: readonly Mutation[] = [
   ...PLAIN_SERVERS,
   ...SUCCESSORS,
   ...TRIMMING,
+  ...SHORT_WAYS,
   ...SIMULATOR,
 ];

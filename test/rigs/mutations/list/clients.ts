@@ -123,8 +123,8 @@ export const CLIENTS: readonly Mutation[] = [
     point: 'C41',
     focus: 'events',
     file: 'packages/decoraft/src/toolkit/host/node/apply-loop.ts',
-    find: '    if (notices.length > 0) events.announce(notices);\n',
-    replace: '    if (notices.length > 1_000) events.announce(notices);\n',
+    find: '    if (pass.notices.length > 0) events.announce(pass.notices);\n',
+    replace: '    if (pass.notices.length > 1_000) events.announce(pass.notices);\n',
   },
   {
     name: 'an event above the message limit of its subscriber is sent in one piece',

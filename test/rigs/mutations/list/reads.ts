@@ -184,8 +184,8 @@ export const READS: readonly Mutation[] = [
     point: 'C36',
     focus: 'tied',
     file: 'packages/decoraft/src/toolkit/host/node/linearizable-reads.ts',
-    find: '    await this.waitApplied(await confirmed, caller);\n',
-    replace: '    await confirmed;\n',
+    find: '    else await this.waitApplied(index, caller);\n',
+    replace: '',
   },
   {
     name: 'a lease lasts two election timeouts',

@@ -38,7 +38,7 @@ describe('the first command of a client', () => {
     const { counter } = await connect('decoraft:backend');
     links.holds = 'responses';
     const adding = counter.add(1).catch((error: unknown) => error);
-    await cluster.pass(12_000, 50);
+    await cluster.pass(27_000, 50);
     links.holds = undefined;
     expect(await cluster.during(adding)).toMatchObject({ code: 'SessionExpired', mayHaveHappened: true });
     expect(await read()).toBe(1);

@@ -34,13 +34,13 @@ it.each<[string, string, unknown]>([
   expect(isUsual(type, value)).toBe(false);
 });
 
-it('only accepts values whose bytes are the same without trimming and checking', () => {
+it('only accepts values whose bytes are the same without trimming and checking', async () => {
   const part = fc.oneof(fc.integer(), carried.value);
   const row = fc.record({ id: part, tags: part, hash: part, other: part }, { requiredKeys: ['id'] });
   const values = fc.oneof(carried.value, row, fc.array(row, { maxLength: 2 }));
   const types = fc.constantFrom('unknown', 'Row', 'Row[]', 'Row | Row[]', 'Record<string, Row>');
   let acceptedCount = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(types, values, (type, value) => {
       if (!isUsual(type, value)) return;
       acceptedCount += 1;

@@ -14,7 +14,7 @@ it.each([0, 1, 255, 256, 2_048, 2_049])(
 
 it('encoded bytes stay intact while more are encoded, and each refers to little memory', () => {
   const values = Array.from({ length: 200 }, (_, at) => new Uint8Array(at * 10).fill(at));
-  const encoded = values.map(encodeValue);
+  const encoded = values.map((value) => encodeValue(value));
   expect(encoded.map(decodeValue)).toEqual(values);
   expect(Math.max(...encoded.map(({ buffer }) => buffer.byteLength))).toBe(8_192);
 });

@@ -23,8 +23,8 @@ const flat = fc
   .tuple(fc.array(fc.tuple(text, primitive)), locks)
   .map(([entries, lock]) => lock(Object.fromEntries(entries)));
 
-it('a flat value has the same bytes on the short way as on the general one, and decodes alike', () => {
-  fc.assert(
+it('a flat value has the same bytes on the short way as on the general one, and decodes alike', async () => {
+  await fc.assert(
     fc.property(flat, (value) => {
       expect(isFlat(value)).toBe(true);
       const bytes = encodeState(value, 'things');

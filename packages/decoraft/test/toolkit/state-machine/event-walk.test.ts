@@ -18,8 +18,8 @@ function walk(value: unknown, makesCopies = false) {
 
 const nest = (levels: number): unknown => (levels === 0 ? 1 : [nest(levels - 1)]);
 
-it('measures each value equally with and without a copy, and encodes nothing', () => {
-  fc.assert(
+it('measures each value equally with and without a copy, and encodes nothing', async () => {
+  await fc.assert(
     fc.property(carried.value, (value) => {
       const [plain, copying] = [walk(value), walk(value, true)];
       expect(copying.measures).toEqual(plain.measures);
@@ -47,10 +47,10 @@ it.each<[string, unknown]>([
 
 it('gives different values different hashes', () => {
   const values = [
-    ...[0, -0, 1, '1', 1n, true, 'true', null, undefined, new Date(1), new Secret('1'), new Secret('2')],
-    ...[[1], new Set([1]), { 0: 1 }, { 1: 1 }, new Map([[0, 1]]), [[1], 2], [[1, 2]]],
-    ...[Uint8Array.of(1), Int8Array.of(1), Uint8Array.of(2), Uint8Array.of(1).buffer],
-  ];
+    [0, -0, 1, '1', 1n, true, 'true', null, undefined, new Date(1), new Secret('1'), new Secret('2')],
+    [[1], new Set([1]), { 0: 1 }, { 1: 1 }, new Map([[0, 1]]), [[1], 2], [[1, 2]]],
+    [Uint8Array.of(1), Int8Array.of(1), Uint8Array.of(2), Uint8Array.of(1).buffer],
+  ].flat();
   expect(new Set(values.map((value) => walk(value).measures.hash)).size).toBe(values.length);
 });
 

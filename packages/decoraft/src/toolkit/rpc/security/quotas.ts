@@ -62,7 +62,7 @@ export interface Quotas extends StoredQuotas {
   readonly calls: number;
   /** Open sessions, per group. Further brief sessions are not refused: the least recently used ones end. */
   readonly sessions: number;
-  /** The longest timeout of a session. A longer one is shortened. */
+  /** The longest timeout of a session. A longer one is shortened. A brief session may be idle for four times as long. */
   readonly sessionTimeoutMs: number;
   /**
    * Subscriptions, per group; separately, live queries on one node. For both, large parameters count as several.
