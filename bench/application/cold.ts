@@ -8,6 +8,7 @@ import { connect } from 'decoraft/client';
 import { freePeers } from '../../test/support/node-process.js';
 import { format } from '../durable/page.js';
 import { Rig } from '../durable/rig.js';
+import { NODE_FLAGS } from '../support/processes.js';
 import { type Market, openMarket } from './market.js';
 import { Release } from './release.js';
 import { importRows, listOperations, measureRate } from './workload.js';
@@ -45,7 +46,9 @@ async function measurePeriods(market: Market, label: string): Promise<Record<str
 
 async function withNode<Result>(work: (market: Market) => Promise<Result>): Promise<Result> {
   const options = { id: 'a', peers, dataDir: join(rig.directory, 'a') };
-  const node = rig.start([process.execPath, program], { BENCH_OPTIONS: JSON.stringify(options) });
+  const node = rig.start([process.execPath, ...NODE_FLAGS, program], {
+    BENCH_OPTIONS: JSON.stringify(options),
+  });
   await rig.request(`http://${peers['a']}/readyz`);
   const market = openMarket(await connect(Object.values(peers)));
   const result = await work(market);

@@ -3,6 +3,7 @@ import { basename, join } from 'node:path';
 import { Project } from '../../test/project/project.js';
 import { freePeers } from '../../test/support/node-process.js';
 import type { Rig } from '../durable/rig.js';
+import { NODE_FLAGS } from '../support/processes.js';
 
 const isCopied = (path: string): boolean => !['node_modules', 'tsconfig.json'].includes(basename(path));
 
@@ -36,7 +37,7 @@ export class Release {
     const peers = await freePeers(['a', 'b', 'c'].slice(0, count));
     for (const id of Object.keys(peers)) {
       const options = { id, peers, dataDir: join(rig.directory, id), ...more };
-      rig.start([process.execPath, this.program], { BENCH_OPTIONS: JSON.stringify(options) });
+      rig.start([process.execPath, ...NODE_FLAGS, this.program], { BENCH_OPTIONS: JSON.stringify(options) });
     }
     for (const address of Object.values(peers)) await rig.request(`http://${address}/readyz`);
     return Object.values(peers);

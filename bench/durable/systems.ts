@@ -3,7 +3,7 @@ import { type ChildProcess, execFileSync, spawnSync } from 'node:child_process';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { freePeers } from '../../test/support/node-process.js';
-import { findLeader, TYPESCRIPT_FLAGS } from '../support/processes.js';
+import { findLeader, NODE_FLAGS, TYPESCRIPT_FLAGS } from '../support/processes.js';
 import type { Command, Rig } from './rig.js';
 
 export interface System {
@@ -177,7 +177,7 @@ export function canIsolate(): boolean {
 function startDecoraft(rig: Rig, section: string, id: string, peers: object): ChildProcess {
   const options = { id, peers, dataDir: join(rig.directory, id) };
   const node: Command = section === 'workflows' ? [...TSX] : [NODE];
-  return rig.start([...node, 'decoraft.mjs', section, JSON.stringify(options)]);
+  return rig.start([...node, ...NODE_FLAGS, 'decoraft.mjs', section, JSON.stringify(options)]);
 }
 
 /** Creates all counters in advance: workerd needs a new database for each. */

@@ -14,6 +14,9 @@ export const TYPESCRIPT_FLAGS = [
   pathToFileURL(createRequire(import.meta.url).resolve('tsx')).href,
 ] as const;
 
+/** The flags with which the image and the units of `decoraft init` start a node. */
+export const NODE_FLAGS = ['--min-semi-space-size=32'] as const;
+
 /** Path of a program, such as `support/node` for `bench/support/node.ts`. */
 export function getProgramPath(name: string): string {
   return fileURLToPath(new URL(`../${name}.ts`, import.meta.url));
@@ -50,7 +53,7 @@ export async function withNodes<Result>(
   const directory = await mkdtemp(join(tmpdir(), 'decoraft-bench-'));
   const peers = Object.fromEntries(Object.entries(await freePeers()).slice(0, count));
   const processes = Object.keys(peers).map((id) => {
-    const command = [...flags(id), ...TYPESCRIPT_FLAGS, getProgramPath(node)];
+    const command = [...NODE_FLAGS, ...flags(id), ...TYPESCRIPT_FLAGS, getProgramPath(node)];
     return new NodeProcess(id, join(directory, id), peers, { program: command, more });
   });
   try {

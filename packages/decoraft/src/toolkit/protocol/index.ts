@@ -8,7 +8,7 @@
  * 1. `ids.ts`: the IDs of machines, operations, sessions and timers. `brief-sessions.ts`: the two kinds of session.
  * 2. `schema.ts`, `check-arguments.ts`: types as data, and checks of arguments against them.
  *    `match-schema.ts` compares, and `drop-undeclared.ts` removes excess properties, also from results, with the
- *    help of `shapes.ts`.
+ *    help of `shapes.ts`. `usual-value.ts` proves that a result needs none of that.
  * 3. `table-text.ts`: the tables in generated files. `schema-text.ts`, `compatibility.ts`, `contract.ts`:
  *    whether a client and a node of different versions fit.
  * 4. `log-entries.ts`, `members.ts`, `group-settings.ts`: the contents of the log.

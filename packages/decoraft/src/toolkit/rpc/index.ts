@@ -9,6 +9,7 @@
  * 2. `frames.ts`, `values.ts`, `msgpack*.ts`: the wire format, and plain data as MessagePack.
  * 3. `connection.ts`: the transport port, implemented by `websocket-dialer.ts` and `memory-transport.ts`.
  *    `buffer-pool.ts` and `read-ring.ts` recycle buffers, and `parts.ts` splits messages for slow links.
+ *    `short-frames.ts` writes a short message as one buffer.
  * 4. `open-channel.ts`, `credentials.ts`, `client-channel.ts`, `client-requests.ts`, `streams.ts`,
  *    `channel-pool.ts`: the client. `pulses.ts` explains why the connection of an idle user costs little.
  * 5. `server/index.ts`: the server and `security/`, for Node only. Everything else also runs in browsers.

@@ -21,14 +21,6 @@ export interface WebSocketLike {
   readonly bufferedAmount: number;
   /** Only `ws` calls `onWritten`. */
   send(data: Uint8Array, onWritten?: () => void): void;
-  /**
-   * A cheaper way to send short messages on Node.js: see `short-frames.ts`.
-   *
-   * @internal
-   */
-  readonly shortFrames?:
-    | { trySend(data: Uint8Array, onWritten: (() => void) | undefined): boolean }
-    | undefined;
   close(code?: number, reason?: string): void;
   addEventListener(
     type: 'open' | 'message' | 'error' | 'close',
@@ -241,9 +233,14 @@ function receive(socket: WebSocketLike, events: ConnectionEvents, { data }: WebS
   else socket.close(CloseCode.unsupportedData + CLIENT_CODE_OFFSET, 'text messages are not supported');
 }
 
+/** The WebSocket of `websocket.node.ts` has a cheaper way to send short messages: see `short-frames.ts`. */
+interface SendingSocket extends WebSocketLike {
+  readonly shortFrames?: { trySend(data: Uint8Array, onWritten: (() => void) | undefined): boolean };
+}
+
 class WebSocketConnection implements Connection {
   readonly buffers = buffers;
-  readonly #socket: WebSocketLike;
+  readonly #socket: SendingSocket;
   readonly #highWaterBytes: number;
   readonly #onDrained: () => void;
   #isPolling = false;

@@ -26,7 +26,9 @@ test.each([499, 700, 999, 1_700])(
   'keeps copies of the latest 500 of %i commands and a large one',
   (count) => {
     const history = new CommandHistory();
-    const values = [...Array.from({ length: count }, (_, at) => at), 'x'.repeat(3_000)].map((value) => encodeValue(value));
+    const values = [...Array.from({ length: count }, (_, at) => at), 'x'.repeat(3_000)].map((value) =>
+      encodeValue(value),
+    );
     for (const [index, value] of values.entries()) add(history, index, { kind: 'value', value });
 
     for (const value of values) value.fill(0);

@@ -24,6 +24,7 @@ import { parseAddress } from '../../../src/toolkit/rpc/connection.js';
 import { createAuthority } from '../../../src/toolkit/rpc/security/certificates.js';
 import { connectTls as connectVerified } from '../../../src/toolkit/rpc/security/client-tls.js';
 import { deriveKeys } from '../../../src/toolkit/rpc/security/keys.js';
+import { ShortFrames } from '../../../src/toolkit/rpc/short-frames.js';
 import {
   createSecret,
   createToken,
@@ -424,11 +425,11 @@ describe('tokens', () => {
 
   it('sends its hello with the upgrade to a verified node, and not again', async () => {
     const { address } = await serve();
-    const send = vi.spyOn(WebSocket.prototype, 'send');
+    const send = vi.spyOn(ShortFrames.prototype, 'trySend');
     onTestFinished(() => send.mockRestore());
     const token = await tokenFor('ada');
     expect(await who(open(address, { token }))).toMatchObject({ id: 'ada' });
-    const messages = send.mock.calls.map(([message]) => Buffer.from(message as Uint8Array));
+    const messages = send.mock.calls.map(([message]) => Buffer.from(message));
     expect(messages).not.toEqual([]);
     expect(messages.filter((message) => message.includes(token))).toEqual([]);
   });
