@@ -9,12 +9,12 @@
 
 let pendingExit: (() => void) | undefined;
 
-/** Only for `realm.ts`. Sets the function that gives the process its built-ins back; `undefined` while a call runs. */
+/** Only for `realm.ts`. Sets the function that restores the built-ins of the process; `undefined` while a call runs. */
 export function setRealmExit(exit: (() => void) | undefined): void {
   pendingExit = exit;
 }
 
-/** Gives the process its own built-ins back, until the next call of a release. Does nothing within such a call. */
+/** Restores the built-ins of the process, until the next call of a release. Does nothing within such a call. */
 export function leaveRealm(): void {
   const exit = pendingExit;
   pendingExit = undefined;

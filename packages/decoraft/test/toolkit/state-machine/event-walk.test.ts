@@ -45,7 +45,7 @@ it.each<[string, unknown]>([
   expect(ratio).toBeLessThanOrEqual(1);
 });
 
-it('gives different values different hashes', () => {
+it('hashes different values differently', () => {
   const values = [
     [0, -0, 1, '1', 1n, true, 'true', null, undefined, new Date(1), new Secret('1'), new Secret('2')],
     [[1], new Set([1]), { 0: 1 }, { 1: 1 }, new Map([[0, 1]]), [[1], 2], [[1, 2]]],

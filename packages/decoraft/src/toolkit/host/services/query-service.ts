@@ -9,6 +9,7 @@ import {
   type QueryRequest,
 } from '../../protocol/index.js';
 import { type CallContext, createNoTimeError } from '../../rpc/index.js';
+import { holdRealm } from '../../state-machine/index.js';
 import { createAbandonedError, createNewCallCheck, measure } from '../common/access.js';
 import { getElectionTimeoutMs, type HostSettings } from '../common/settings.js';
 import type { Duty } from '../duties/duty.js';
@@ -17,7 +18,6 @@ import { getStartedNode, type GroupHost } from '../node/group-host.js';
 import type { ReadCaller } from '../node/linearizable-reads.js';
 import type { RaftNode } from '../node/raft-node.js';
 import { maskBug } from './masked-replies.js';
-import { holdRealm } from '../../state-machine/index.js';
 
 /** How long a read waits for this node to catch up before it fails with `Behind`. */
 const MAX_BEHIND_MS = 1_000;
