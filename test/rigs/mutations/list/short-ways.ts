@@ -38,7 +38,7 @@ export const SHORT_WAYS: readonly Mutation[] = [
     name: 'a result with an undeclared property counts as usual',
     test: 'packages/decoraft/test/toolkit/protocol/usual-value.test.ts',
     file: `${TOOLKIT}/protocol/usual-value.ts`,
-    find: '    if (declared && (!shape || (shape.isVoid && value !== undefined))) return UNUSUAL;\n',
+    find: '    if (declared && !shape) return UNUSUAL;\n',
     replace: '',
   },
 ];

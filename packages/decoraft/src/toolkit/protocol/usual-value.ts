@@ -59,11 +59,13 @@ function countProperties(
   let count = before;
   let expected = 0;
   for (const name in object) {
-    const value = object[name];
     if (name === '__proto__' || !name.isWellFormed()) return UNUSUAL;
     const at = declared?.names[expected] === name ? expected : declared?.positions.get(name);
     const shape = at === undefined ? declared?.other : declared!.shapes[at];
-    if (declared && (!shape || (shape.isVoid && value !== undefined))) return UNUSUAL;
+    // Before the read: trimming never runs the getter of an undeclared property, which may throw.
+    if (declared && !shape) return UNUSUAL;
+    const value = object[name];
+    if (shape?.isVoid && value !== undefined) return UNUSUAL;
     if (at !== undefined) expected = at + 1;
     count = countItems(value, shape, depth, count + 1);
     if (count > MAX_VALUE_ITEMS) break;

@@ -23,6 +23,11 @@ cycle.parent = cycle;
 
 it.each<[string, string, unknown]>([
   ['an undeclared property', 'Row[]', [{ id: 1, parent: { id: 2, password: 'x' } }]],
+  [
+    'an undeclared getter, without running it,',
+    'Row',
+    Object.defineProperty({ id: 1 }, 'password', { enumerable: true, get: () => expect.unreachable() }),
+  ],
   ['a forbidden property', 'Row', { id: 1, hash: 'x' }],
   ['a union of objects', '{ kind: 1; a: 1 } | { kind: 2; b: 1 }', { kind: 1, a: 1, b: 1 }],
   ['a tuple', '[Row, number]', [{ id: 1, password: 'x' }, 1]],
