@@ -2,7 +2,9 @@ import * as fc from 'fast-check';
 import { expect, it, vi } from 'vitest';
 import { Secret } from '../../../src/toolkit/base/index.js';
 import { decodeValue, encodeValue } from '../../../src/toolkit/rpc/index.js';
+import { checkEvent } from '../../../src/toolkit/state-machine/events/checked-event.js';
 import { EventWalk } from '../../../src/toolkit/state-machine/events/event-walk.js';
+import { VERSION_4 } from '../../../src/toolkit/state-machine/semantics/version-4.js';
 import { carried } from '../rpc/support/random-data.js';
 
 function walk(value: unknown, makesCopies = false) {
@@ -81,11 +83,19 @@ it.each<[string, unknown]>([
 });
 
 it.each([nest(256), Array.from({ length: 999_999 })].map((value) => [value]))(
-  'accepts a value at a limit of the encoder',
+  'accepts a value at a limit of the encoder, and encodes it once',
   (value) => {
     const copying = walk(value, true);
     expect(copying.measures).toEqual(walk(value).measures);
-    expect(Buffer.compare(encodeValue(copying.copy), encodeValue(value))).toBe(0);
+    const encode = vi.fn(encodeValue);
+    const command = { canRollBack: true, semantics: VERSION_4 };
+    const event = checkEvent(
+      command,
+      { encode, decode: decodeValue },
+      { value, parameters: [], isWanted: true },
+    );
+    expect(Buffer.compare(event.encode(), encodeValue(value))).toBe(0);
+    expect(encode).toHaveBeenCalledOnce();
   },
 );
 

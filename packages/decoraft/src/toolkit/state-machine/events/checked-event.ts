@@ -3,7 +3,7 @@ import { NO_BYTES } from '../../base/index.js';
 import type { ValueCodec } from '../api/machine.js';
 import type { Digest } from '../fields/digest.js';
 import type { Semantics } from '../semantics/versions.js';
-import { EventWalk } from './event-walk.js';
+import { EncodedCopy, EventWalk } from './event-walk.js';
 
 interface GivenEvent {
   readonly parameters: readonly unknown[];
@@ -51,7 +51,8 @@ class WalkedEvent implements CheckedEvent {
     const walk = new EventWalk(codec, isWanted);
     this.#codec = codec;
     this.#value = walk.add(value);
-    this.parameters = parameters.length > 0 ? (walk.add(parameters) as unknown[]) : parameters;
+    const copy = parameters.length > 0 ? walk.add(parameters) : parameters;
+    this.parameters = (copy instanceof EncodedCopy ? codec.decode(copy.bytes) : copy) as unknown[];
     this.#hash = walk.digest.value;
     this.bytes = walk.bytes;
   }
@@ -61,6 +62,6 @@ class WalkedEvent implements CheckedEvent {
   }
 
   encode(): Uint8Array {
-    return this.#codec.encode(this.#value);
+    return this.#value instanceof EncodedCopy ? this.#value.bytes : this.#codec.encode(this.#value);
   }
 }

@@ -50,6 +50,15 @@ const countUtf8Bytes: (text: string) => number =
     ? Buffer.byteLength.bind(Buffer)
     : (text) => new TextEncoder().encode(text).length;
 
+/** The copy of a value that the walk has left to the encoder. Those values are huge, so they are encoded only once. */
+export class EncodedCopy {
+  readonly bytes: Uint8Array;
+
+  constructor(bytes: Uint8Array) {
+    this.bytes = bytes;
+  }
+}
+
 export class EventWalk {
   readonly digest = new Digest();
   /** The size for quotas: that of the encoding, without some of its headers. */
@@ -65,7 +74,8 @@ export class EventWalk {
   }
 
   /**
-   * Adds the value or the parameters of an event. With `makesCopies`, returns a copy that has no getters and no proxies.
+   * Adds the value or the parameters of an event. With `makesCopies`, returns a copy that has no getters and no proxies,
+   * or an {@link EncodedCopy}.
    *
    * @throws DecoraftError `InvalidArgument` for each value that the encoder refuses.
    */
@@ -81,7 +91,7 @@ export class EventWalk {
     const encoded = this.#codec.encode(value);
     this.digest.addBytes(encoded);
     this.bytes = bytesBefore + encoded.length;
-    return this.#makesCopies ? this.#codec.decode(encoded) : undefined;
+    return this.#makesCopies ? new EncodedCopy(encoded) : undefined;
   }
 
   #visit(value: unknown, depth: number): unknown {
