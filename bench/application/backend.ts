@@ -19,8 +19,8 @@ const OUTLETS = 5;
 const CHECKED_CALLS = 20;
 /** The operations take turns, so that a slow moment spoils only one sample. The first pass is the warm-up. */
 const PASSES_MS = [900, 600, 600, 600];
-/** Before each sample, followers still apply the previous operation, and queries wait for them. */
-const LEAD_IN_MS = 200;
+/** Before each sample, followers still apply the previous operation, and the cache still holds its data. */
+const LEAD_IN_MS = 400;
 
 const scale = Number(process.env['BENCH_SCALE']);
 const size = PRODUCTS_PER_OUTLET * Math.ceil(OUTLETS * scale);

@@ -1,12 +1,11 @@
 /**
  * `npm run bench -- cold [ROWS]` shows how a node of the marketplace warms up. For each operation, it stops the node as
- * a deployment does, starts it again, and measures the calls per second from then on.
+ * a deployment does, starts it again, and compares its first seconds with its rate when it is warm.
  */
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { connect } from 'decoraft/client';
 import { freePeers } from '../../test/support/node-process.js';
-import { format } from '../durable/page.js';
 import { Rig } from '../durable/rig.js';
 import { NODE_FLAGS } from '../support/processes.js';
 import { type Market, openMarket } from './market.js';
@@ -17,8 +16,9 @@ import { importRows, listOperations, measureRate } from './workload.js';
 const PERIODS = [
   [0, 1],
   [1, 4],
-  [4, 10],
 ] as const;
+/** The warm rate is that of this time after the last period. */
+const WARM_MS = 6_000;
 
 const size = Number(process.argv[2] ?? 100_000);
 const { program } = await new Release().build();
@@ -36,12 +36,14 @@ console.table(table);
 
 async function measurePeriods(market: Market, label: string): Promise<Record<string, string>> {
   const operation = listOperations(market, size)[label]!;
-  const rates: Record<string, string> = {};
+  const call = (): Promise<unknown> => operation.run(ordinal++);
+  const rates = new Map<string, number>();
   for (const [from, to] of PERIODS)
-    rates[`${from} to ${to} s`] = format(
-      await measureRate(() => operation.run(ordinal++), 1_000 * (to - from)),
-    );
-  return rates;
+    rates.set(`${from} to ${to} s`, await measureRate(call, 1_000 * (to - from)));
+  const warmRate = await measureRate(call, WARM_MS);
+  return Object.fromEntries(
+    Array.from(rates, ([period, rate]) => [period, `${Math.round((100 * rate) / warmRate)} %`]),
+  );
 }
 
 async function withNode<Result>(work: (market: Market) => Promise<Result>): Promise<Result> {
