@@ -85,14 +85,14 @@ export const DETERMINISM: readonly Mutation[] = [
     test: 'test/project/realm.slow.test.ts',
     file: 'packages/decoraft/src/toolkit/state-machine/realm/prototypes.ts',
     find: '  (hasMethods ? writeConstructors : write)(replacements);',
-    replace: '',
+    replace: '  writeConstructors(replacements);',
   },
   {
     name: 'the program keeps the methods of a release',
     test: 'test/project/realm.slow.test.ts',
     file: 'packages/decoraft/src/toolkit/state-machine/realm/realm.ts',
-    find: 'switchTo(outer);',
-    replace: 'setContext(outer);',
+    find: '    else restoreProcess();\n',
+    replace: '',
   },
   {
     name: 'a library stays loaded between calls',

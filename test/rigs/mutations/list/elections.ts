@@ -115,7 +115,7 @@ export const ELECTIONS: readonly Mutation[] = [
   {
     name: 'a vote request is dropped while its connection opens',
     point: 'C10',
-    focus: 'maintenance',
+    test: 'packages/decoraft/test/toolkit/host/peer-connections.test.ts',
     file: 'packages/decoraft/src/toolkit/host/peers/peers.ts',
     find: '    if (!connections.connect(to) && !SENT_RELIABLY.has(message.kind)) return;\n',
     replace: '    if (!connections.connect(to)) return;\n',

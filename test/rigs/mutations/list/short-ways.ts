@@ -21,6 +21,13 @@ export const SHORT_WAYS: readonly Mutation[] = [
     replace: '',
   },
   {
+    name: 'the program keeps the realm after a batch',
+    test: REALM_TEST,
+    file: `${TOOLKIT}/state-machine/realm/realm.ts`,
+    find: '    leaveRealm();\n',
+    replace: '',
+  },
+  {
     name: 'a call sees a built-in that an earlier call of its batch has assigned',
     test: REALM_TEST,
     file: `${TOOLKIT}/state-machine/realm/realm.ts`,

@@ -42,7 +42,10 @@ export function loyaltyFacts(nowMs: () => number, loyalForMs: number): Check {
       seen.set(id, { life, status });
       const { term, vote } = status;
       if (before?.life !== life || term === before.status.term || vote === '' || vote === id) return;
-      if (unseen.has(vote) || refused.has(`${id}/${term}`)) return;
+      if (unseen.has(vote)) return;
+      // One step may handle a refusal and a request of a later term, so the status skips the refusal's term.
+      for (let entered = before.status.term + 1; entered <= term; entered++)
+        if (refused.has(`${id}/${entered}`)) return;
       const last = lastHeartbeats.get(id);
       const { leader, term: termBefore } = before.status;
       if (last?.leader !== leader || last.term !== termBefore || chosen.has(`${vote}/${term}`)) return;

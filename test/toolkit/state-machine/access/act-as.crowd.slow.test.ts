@@ -90,12 +90,18 @@ describe('the users of one backend', () => {
   });
 
   it("keep their connection when one user's results would overflow it", async () => {
-    await start();
+    // All results become ready in one turn. Otherwise the connection would drain between them.
+    const ready = Promise.withResolvers<Uint8Array>();
+    const late = { kind: 'unary', name: 'late', access: ['*'], handle: () => ready.promise } as const;
+    await start({ services: { files: { methods: [...files.methods, late] } } });
     const statuses: string[] = [];
     backend.on('statusChanged', ({ status }) => statuses.push(status));
-    const flood = Promise.allSettled(repeat(100, () => callFiles('eve', 'download')));
+    const flood = Promise.allSettled(repeat(100, () => callFiles('eve', 'late')));
+    await cluster.pass(100);
+    ready.resolve(MEGABYTE);
     expect(await cluster.during(callFiles('ada', 'ping'))).toBe('pong');
-    await cluster.during(flood);
+    const codes = (await cluster.during(flood)).map((result) => 'reason' in result && result.reason.code);
+    expect(new Set(codes)).toEqual(new Set([false, 'Indeterminate']));
     expect(statuses).toEqual([]);
   });
 

@@ -122,6 +122,8 @@ describe.each([
     log.restart();
     log.settle();
     expect(listProblems(log)).toEqual([expect.stringMatching(/^row 1.*, row 2.* have the same key$/)]);
+    // A row may return to the duplicate that it already had.
+    log.run(({ prices }) => [prices.set(1, 6), prices.set(1, 5)]);
     log.run(resolve);
     log.settle();
     expect(() => log.run(({ prices }) => prices.set(3, 5))).toThrow('AlreadyExists');

@@ -1,7 +1,9 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { seededRandom, noopLogger, VirtualClock } from '../../../src/toolkit/base/index.js';
 import { PeerConnections } from '../../../src/toolkit/host/peers/peer-connections.js';
+import { PeerMessenger } from '../../../src/toolkit/host/peers/peers.js';
 import { GROUP_METHOD } from '../../../src/toolkit/protocol/index.js';
+import { type Index, nodeId, type Term } from '../../../src/toolkit/raft/index.js';
 import { ChannelPool, memoryNetwork, methodId, serviceId } from '../../../src/toolkit/rpc/index.js';
 import { RpcServer } from '../../../src/toolkit/rpc/server/index.js';
 
@@ -23,6 +25,7 @@ function rig() {
   const text = new TextDecoder();
   return {
     channels,
+    clock,
     connections,
     received,
     async pass(durationMs: number): Promise<void> {
@@ -56,6 +59,32 @@ test('keeps the newest message of each kind until the connection is open', async
   await serve();
   await pass(500);
   expect(received.toSorted()).toEqual(['granted', 'vote for term 2']);
+});
+
+test('delivers a vote request to a peer whose connection has yet to open', async () => {
+  const { channels, clock, connections, pass, received, serve } = rig();
+  const messenger = new PeerMessenger({
+    channels,
+    clock,
+    connections,
+    logger: noopLogger,
+    service: GROUP,
+    electionTimeoutMs: 1_000,
+    node: { id: nodeId('a'), members: { findAddress: () => ADDRESS } } as never,
+    addSender: (sent) => ({ cluster: 1, disk: 1, senderAddress: 'own:1', message: sent }),
+  });
+  await serve();
+  const envelope = { from: nodeId('a'), to: nodeId('b'), term: 2 as Term };
+  messenger.send({
+    ...envelope,
+    kind: 'vote-request',
+    lastIndex: 1 as Index,
+    lastTerm: 1 as Term,
+    transfer: false,
+    priority: 0,
+  });
+  await pass(100);
+  expect(received).toHaveLength(1);
 });
 
 test.each([
