@@ -80,9 +80,9 @@ globalThis.setting = 'of the program';
 const rooms = testMachine(entities(Room));
 const room = rooms.get('12');
 const attempt = (call) => { try { return call(); } catch (error) { return error.message; } };
-const local = [room.book('a', new Date(0)), ...room.stored(), room.show()];
+const local = attempt(() => [room.book('a', new Date(0)), ...room.stored(), room.show()]);
 const refusal = attempt(() => room.book('id', new Date(0)));
-const pure = [...room.pure(), rooms.byHour({ limit: 1 }).items[0].key];
+const pure = attempt(() => [...room.pure(), rooms.byHour({ limit: 1 }).items[0].key]);
 const dice = testMachine(entities(Room)).get('1');
 const drawn = attempt(() => [dice.draw(), process.env.DISTURB && dice.peek(), dice.draw()].filter(Array.isArray).flat());
 const clocks = attempt(room.clocks);
@@ -93,7 +93,7 @@ if (process.env.DISTURB) await new Promise(setImmediate).then(() => gc());
 attempt(() => trips.$advance(1000));
 rooms.$principal = { id: 'ada', roles: [] };
 const trip = attempt(() => trips.get('1').status().result);
-console.log(JSON.stringify({ memory: room.memory(), poolSize: Buffer.poolSize, local, refusal, pure, drawn, clocks, trip, stamp: attempt(room.stamped), peek: attempt(room.peek), before, after: readProcess() }));`,
+console.log(JSON.stringify({ memory: attempt(room.memory), poolSize: Buffer.poolSize, local, refusal, pure, drawn, clocks, trip, stamp: attempt(room.stamped), peek: attempt(room.peek), before, after: readProcess() }));`,
 };
 
 type Report = Record<'after' | 'before' | 'peek' | 'refusal' | 'stamp', string> &

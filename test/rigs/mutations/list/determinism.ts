@@ -84,8 +84,8 @@ export const DETERMINISM: readonly Mutation[] = [
     name: 'a release uses the time zone of its process',
     test: 'test/project/realm.slow.test.ts',
     file: 'packages/decoraft/src/toolkit/state-machine/realm/prototypes.ts',
-    find: '  (hasMethods ? writeConstructors : write)(replacements);',
-    replace: '  writeConstructors(replacements);',
+    find: '    [NativeDate.prototype, createUtcMethods()],\n',
+    replace: '',
   },
   {
     name: 'the program keeps the methods of a release',

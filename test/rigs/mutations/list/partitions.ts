@@ -50,9 +50,9 @@ export const PARTITIONS: readonly Mutation[] = [
   {
     name: 'partitions: a command overtakes one that has gone to the root',
     test: SPLIT,
-    file: `${SOURCE}/toolkit/client/group-client.ts`,
-    find: 'pending.filter(({ call }) => this.#isInRange(call, child))',
-    replace: '[]',
+    file: `${SOURCE}/toolkit/client/commands/command-executor.ts`,
+    find: 'isHeld: () => this.#holdCount > 0',
+    replace: 'isHeld: () => false',
   },
   {
     name: 'partitions: the wait for messages ends after one round',

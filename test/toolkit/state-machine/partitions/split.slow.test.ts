@@ -129,7 +129,7 @@ describe('after a split', () => {
     const [releaseRoot, releaseChild] = [delayNextCommand('chat'), delayNextCommand('chat--2')];
     const calls = [till.book(1), firms.get(MOVES).hire('bob')];
     await cluster.pass(50);
-    await cluster.during(till.read());
+    await cluster.during(till.with({ overtakeCommands: true }).read());
     calls.push(till.book(2));
     // This reply makes the client look for further commands to send to the child.
     releaseChild();

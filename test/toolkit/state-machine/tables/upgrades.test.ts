@@ -122,8 +122,6 @@ describe.each([
     log.restart();
     log.settle();
     expect(listProblems(log)).toEqual([expect.stringMatching(/^row 1.*, row 2.* have the same key$/)]);
-    // A row may return to the duplicate that it already had.
-    log.run(({ prices }) => [prices.set(1, 6), prices.set(1, 5)]);
     log.run(resolve);
     log.settle();
     expect(() => log.run(({ prices }) => prices.set(3, 5))).toThrow('AlreadyExists');
@@ -271,6 +269,25 @@ describe.each([
     log.settle();
     expect(log.replica.rows.bytes).toBeLessThan(100);
   });
+});
+
+it('a row may return to a duplicate that a migration has caused, but no other row may join it', () => {
+  class Rounded extends Unique {
+    static override readonly migrateRows = { prices: (price: number) => Math.round(price) };
+
+    override migrate(): object {
+      return {};
+    }
+  }
+  defineMigration(define(Rounded, 'prices'), Unique);
+  const log = new TableLog<Any>(() => entities(Unique));
+  log.run(({ prices }) => [4.9, 5.1].forEach((price, key) => prices.set(key, price)));
+  log.restart(() => entities<Scripted>(Rounded));
+  log.activate();
+  log.settle();
+  log.run(({ prices }) => [prices.set(1, 6), prices.set(1, 5)]);
+  expect(log.read(({ prices }) => [prices.get(0), prices.get(1)])).toEqual([5, 5]);
+  expect(() => log.run(({ prices }) => prices.set(2, 5))).toThrow('AlreadyExists');
 });
 
 describe('duplicates in a Map that moves into a table', () => {
