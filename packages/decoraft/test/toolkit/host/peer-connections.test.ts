@@ -64,7 +64,7 @@ test('keeps the newest message of each kind until the connection is open', async
 test('delivers a vote request to a peer whose connection has yet to open', async () => {
   const { channels, clock, connections, pass, received, serve } = rig();
   const messenger = new PeerMessenger({
-    channels,
+    channels: channels as never,
     clock,
     connections,
     logger: noopLogger,
