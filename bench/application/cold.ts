@@ -17,7 +17,7 @@ const PERIODS = [
   [0, 1],
   [1, 4],
 ] as const;
-/** The warm rate is that of this time after the last period. */
+/** The duration of the sample that measures the warm rate, after the last period. */
 const WARM_MS = 6_000;
 
 const size = Number(process.argv[2] ?? 100_000);

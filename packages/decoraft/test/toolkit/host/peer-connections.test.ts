@@ -63,6 +63,7 @@ test('keeps the newest message of each kind until the connection is open', async
 
 test('delivers a vote request to a peer whose connection has yet to open', async () => {
   const { channels, clock, connections, pass, received, serve } = rig();
+  // The casts leave out what a vote does not use: the channels for large appends, and all members but one address.
   const messenger = new PeerMessenger({
     channels: channels as never,
     clock,

@@ -50,7 +50,10 @@ const countUtf8Bytes: (text: string) => number =
     ? Buffer.byteLength.bind(Buffer)
     : (text) => new TextEncoder().encode(text).length;
 
-/** The copy of a value that the walk has left to the encoder. Those values are huge, so they are encoded only once. */
+/**
+ * The encoding of a value that is too large or too deep for the walk. The encoder has checked it instead, so subscribers
+ * receive these bytes, and the value needs no second encoding.
+ */
 export class EncodedCopy {
   readonly bytes: Uint8Array;
 
