@@ -18,7 +18,8 @@ function readApplications(sources: readonly string[], options = {}): readonly (r
     ...PACKAGES,
     'tsconfig.json': JSON.stringify({ compilerOptions }),
     'node_modules/decoraft/index.d.ts':
-      'export class StateMachine {} export class Workflow {} export const cmd, index, qry, workflow;',
+      'export class StateMachine {} export class Workflow {} export const cmd, index, qry, workflow;' +
+      'export interface MachineSteps { call(type: unknown): void }',
   });
   for (const [at, source] of sources.entries()) {
     for (const [path, ...lines] of (HEAD + source).split('\n--- ').map((file) => file.split('\n')))
@@ -99,7 +100,7 @@ test('the code of a run includes the constructor of its workflow', () => {
 
 test('the code of a run includes all fields, but neither queries nor the receivers of its steps', () => {
   const source = `import { Workflow, workflow } from 'decoraft/workflows';
-    interface MachineSteps { call(type: unknown): void }
+    import type { MachineSteps } from 'decoraft';
     class Other { read() { return 'theirs' } }
     export class M extends Workflow {
       declare asSystem: MachineSteps;

@@ -73,6 +73,17 @@ test('reports exactly the steps that cannot run', () => {
   expect(found).toEqual(FORGOTTEN.map((body) => ['step-not-run', body]));
 });
 
+test('does not take the types of a project for steps because of their names', () => {
+  const { problems } = generate(
+    ['@workflow *run() { describe(); list(); }'],
+    `interface CallStep { name: string }
+    interface Fork { tines: number }
+    function describe(): CallStep { return { name: '' }; }
+    function list(): Set<Fork | string> { return new Set(); }`,
+  );
+  expect(problems).toEqual([]);
+});
+
 test('refuses the members and calls that a run cannot have', () => {
   const { problems } = generate(REFUSED.map(([body]) => body));
   for (const [at, [body, text]] of REFUSED.entries())

@@ -12,6 +12,7 @@ import {
   VariableDeclarationKind,
 } from 'ts-morph';
 import type { BaseFaultModel, DecoratorModel, OptionModel } from '../model.js';
+import { isOwnSymbol } from './own-symbols.js';
 import type { Locate } from './positions.js';
 import { withoutAliases } from './types/type-names.js';
 
@@ -160,7 +161,7 @@ function isPublic(node: ClassMemberTypes): boolean {
 export function isDeclaredEvent(node: ClassMemberTypes): node is PropertyDeclaration {
   if (!Node.isPropertyDeclaration(node)) return false;
   const isAmbient = node.getFirstAncestorByKind(ts.SyntaxKind.ClassDeclaration)?.isAmbient() ?? false;
-  return isAmbient && node.getType().getAliasSymbol()?.getName() === 'EventSource';
+  return isAmbient && isOwnSymbol(node.getType().compilerType.aliasSymbol, 'EventSource');
 }
 
 /** An expression, with the arguments of the function calls that led to it. */

@@ -45,7 +45,7 @@ export class ClassReader {
    */
   constructor(user: UserProject, sources: readonly SourceFile[], modules: OpaqueModules, cwd: string) {
     const { project } = user;
-    this.#imports = new DecoraftImports(project);
+    this.#imports = new DecoraftImports();
     this.#library = new Library(project);
     this.#locate = locateFrom(cwd);
     this.#members = new MemberReader(this.#imports, this.#locate);

@@ -3,7 +3,6 @@ import {
   type ExportDeclaration,
   type ImportDeclaration,
   Node,
-  type Project,
   type SourceFile,
   SymbolFlags,
   type Type,
@@ -11,9 +10,9 @@ import {
 } from 'ts-morph';
 import type { RuntimeModel } from '../model.js';
 import type { BaseName } from './class-chain.js';
+import { findDecoraftRoot, isInAmbientDecoraft, isOwnSymbol } from './own-symbols.js';
 import { CLASS_ENTRIES, withoutAliases } from './types/type-names.js';
 
-const PACKAGE = 'decoraft';
 const PUBLIC_MODULES: RuntimeModel = {
   machine: 'decoraft/generated/server',
   service: 'decoraft/generated/server',
@@ -33,14 +32,6 @@ const DECLARING_LAYERS = [
  * the import specifier decides.
  */
 export class DecoraftImports {
-  readonly #project: Project;
-  /** By directory. */
-  readonly #packageRoots = new Map<string, string | undefined>();
-
-  constructor(project: Project) {
-    this.#project = project;
-  }
-
   /**
    * Returns the name that `expression` has in Decoraft: `cmd` for `@command` after `import { cmd as command
    * }`.
@@ -68,7 +59,8 @@ export class DecoraftImports {
       const symbol = part.getSymbol();
       const name = symbol?.getName();
       const isBase = name === 'StateMachine' || name === 'RpcService';
-      if (isBase && symbol && (this.#isOfDecoraft(symbol) || this.#isImported(symbol, user))) return name;
+      if (isBase && symbol && (isOwnSymbol(symbol.compilerSymbol, name) || this.#isImported(symbol, user)))
+        return name;
       const bases = part.getBaseTypes().map((base) => this.baseOfType(base, user));
       const found = bases.find((base) => base !== undefined);
       if (found) return found;
@@ -77,8 +69,7 @@ export class DecoraftImports {
   }
 
   isTable(type: Type): boolean {
-    const symbol = type.getNonNullableType().getSymbol();
-    return symbol?.getName() === 'Table' && this.#isOfDecoraft(symbol);
+    return isOwnSymbol(type.getNonNullableType().getSymbol()?.compilerSymbol, 'Table');
   }
 
   /** Returns the modules that generated code for the classes of a file imports. */
@@ -90,7 +81,7 @@ export class DecoraftImports {
           !CLASS_ENTRIES.has(declaration.getModuleSpecifierValue()) && this.#isFromDecoraft(declaration),
       );
     if (!importsLayer) return PUBLIC_MODULES;
-    const root = this.#findPackageRoot(file.getDirectoryPath());
+    const root = findDecoraftRoot(file.getDirectoryPath());
     return {
       machine: `${root}/src/toolkit/state-machine/index.ts`,
       service: `${root}/src/toolkit/service/index.ts`,
@@ -108,23 +99,17 @@ export class DecoraftImports {
         if (Node.isExportSpecifier(declaration) && this.#isFromDecoraft(declaration.getExportDeclaration())) {
           return declaration.getName();
         }
-        if (!hop.isAlias() && this.#isDeclaredByDecoraft(declaration)) return hop.getName();
+        if (!hop.isAlias() && this.#isInDeclaringLayer(declaration)) return hop.getName();
       }
     }
     return undefined;
   }
 
-  #isOfDecoraft(symbol: TypeScriptSymbol): boolean {
-    return symbol.getDeclarations().some((declaration) => this.#isDeclaredByDecoraft(declaration));
-  }
-
-  #isDeclaredByDecoraft(declaration: Node): boolean {
-    const isAmbient = declaration
-      .getAncestors()
-      .some((node) => Node.isModuleDeclaration(node) && node.getName().slice(1, -1) === PACKAGE);
-    if (isAmbient) return true;
+  /** Other layers have functions with the names of decorators. */
+  #isInDeclaringLayer(declaration: Node): boolean {
+    if (isInAmbientDecoraft(declaration.compilerNode)) return true;
     const file = declaration.getSourceFile();
-    const root = file.isDeclarationFile() ? this.#findPackageRoot(file.getDirectoryPath()) : undefined;
+    const root = file.isDeclarationFile() ? findDecoraftRoot(file.getDirectoryPath()) : undefined;
     return (
       root !== undefined &&
       DECLARING_LAYERS.some((layer) => file.getFilePath().startsWith(`${root}/dist/${layer}/`))
@@ -137,7 +122,7 @@ export class DecoraftImports {
     // Built-in classes import the layers themselves.
     if (!specifier?.startsWith('.')) return false;
     const directory = declaration.getSourceFile().getDirectoryPath();
-    const root = this.#findPackageRoot(directory);
+    const root = findDecoraftRoot(directory);
     return (
       root !== undefined &&
       DECLARING_LAYERS.some((layer) => join(directory, specifier) === `${root}/src/${layer}/index.js`)
@@ -160,27 +145,5 @@ export class DecoraftImports {
       const parent = Node.isNamespaceImport(declaration) ? declaration.getParent().getParent() : undefined;
       return Node.isImportDeclaration(parent) && this.#isFromDecoraft(parent);
     });
-  }
-
-  /** Returns the root of the package that contains `directory`, if that package is Decoraft. */
-  #findPackageRoot(directory: string): string | undefined {
-    if (directory === '' || this.#packageRoots.has(directory)) return this.#packageRoots.get(directory);
-    const name = this.#readPackageName(`${directory}/package.json`);
-    const parent = directory.slice(0, Math.max(0, directory.lastIndexOf('/')));
-    const own = name === PACKAGE ? directory : undefined;
-    this.#packageRoots.set(directory, name === undefined ? this.#findPackageRoot(parent) : own);
-    return this.#packageRoots.get(directory);
-  }
-
-  #readPackageName(path: string): string | undefined {
-    const fileSystem = this.#project.getFileSystem();
-    if (!fileSystem.fileExistsSync(path)) return undefined;
-    try {
-      const { name } = JSON.parse(fileSystem.readFileSync(path)) as { readonly name?: unknown };
-      return typeof name === 'string' ? name : undefined;
-    } catch {
-      // Invalid package.json files are not reported here.
-      return undefined;
-    }
   }
 }

@@ -1,5 +1,6 @@
 /** Finds the steps that the code of a workflow does not run exactly once. */
 import { type ClassMemberTypes, Node, ts, type Type } from 'ts-morph';
+import { isOwnSymbol } from './own-symbols.js';
 
 const JUMPS = new Set([
   ts.SyntaxKind.ReturnStatement,
@@ -27,9 +28,11 @@ export function findUnusedSteps(member: ClassMemberTypes): readonly Node[] {
 /** Also accepts a list of steps. */
 function isSteps(type: Type): boolean {
   const item = type.getArrayElementType() ?? type;
-  if (item.getSymbol()?.getName() === 'CallStep') return true;
+  if (isOwnSymbol(item.compilerType.getSymbol(), 'CallStep')) return true;
   const [yielded] = item.getTypeArguments();
-  return yielded?.getUnionTypes().some((option) => option.getSymbol()?.getName() === 'Fork') === true;
+  return (
+    yielded?.getUnionTypes().some((option) => isOwnSymbol(option.compilerType.getSymbol(), 'Fork')) === true
+  );
 }
 
 /** Whether steps may reach a `yield*`: they are neither dropped, nor taken for their result. */

@@ -1,6 +1,7 @@
 /** Finds the services of a workflow by the types of its expressions, because a step may be passed around. */
 import { ts } from 'ts-morph';
 import type { ServiceUse } from '../../model.js';
+import { isOwnSymbol } from '../own-symbols.js';
 
 /** Returns the methods that an expression such as `bank.pay` or `bank[name]` may stand for. */
 export function readServiceMethods(node: ts.Node, checker: ts.TypeChecker): readonly ServiceUse[] {
@@ -9,7 +10,7 @@ export function readServiceMethods(node: ts.Node, checker: ts.TypeChecker): read
   if (!selectsMember) return [];
   return listPossibleTypes(node, checker).flatMap(({ aliasSymbol, aliasTypeArguments = [] }) => {
     const [service, method] = aliasTypeArguments;
-    if (aliasSymbol?.name !== 'ServiceStep' || !service || !method?.isStringLiteral()) return [];
+    if (!isOwnSymbol(aliasSymbol, 'ServiceStep') || !service || !method?.isStringLiteral()) return [];
     return { ...describeService(service, checker), kind: 'method', name: method.value };
   });
 }

@@ -5,6 +5,7 @@ import type { CodeModel, MisnamedCall, ServiceUse } from '../../model.js';
 import { findMisnamedCall, findMisnamedService, findRegistration } from '../name-reader.js';
 import { changesFirstArgument } from '../purity/mutations.js';
 import { findAssignment } from '../purity/syntax.js';
+import { isOwnSymbol } from '../own-symbols.js';
 import type { Binding, Bindings, Route } from './bindings.js';
 import { countEarlierEffects } from './loading.js';
 import { getName, isStatic, type Members } from './members.js';
@@ -391,8 +392,8 @@ export class Unit implements Route {
     const name = callee.name.text;
     if (name === 'continueAsNew') this.defers.push(`${members.className}.start.continue`);
     if (!MACHINE_STEPS.has(name) || call.arguments.some(ts.isSpreadElement)) return false;
-    const isForSystem =
-      bindings.checker.getTypeAtLocation(callee.expression).getSymbol()?.name === 'MachineSteps';
+    const owner = bindings.checker.getTypeAtLocation(callee.expression).getSymbol();
+    const isForSystem = isOwnSymbol(owner, 'MachineSteps');
     if (!isForSystem && !this.#isOwnCall(call, name)) return false;
     if (isForSystem) this.#write(callee.expression);
     this.#writeReceiver(call);
@@ -405,8 +406,8 @@ export class Unit implements Route {
   #noteStep(callee: ts.Expression): void {
     const { aliasSymbol, aliasTypeArguments = [] } = this.#context.bindings.checker.getTypeAtLocation(callee);
     const [receiver, method] = aliasTypeArguments;
-    const isQuery = aliasSymbol?.name === 'QueryStep';
-    if (!receiver || (!isQuery && aliasSymbol?.name !== 'CommandStep')) return;
+    const isQuery = isOwnSymbol(aliasSymbol, 'QueryStep');
+    if (!receiver || (!isQuery && !isOwnSymbol(aliasSymbol, 'CommandStep'))) return;
     const name = method?.isStringLiteral() ? (findFirstName(receiver, method.value) ?? method.value) : '*';
     const call = `${receiver.getSymbol()?.name ?? ''}.${name}`;
     // The method `run` of a child has the type of the command `start`.

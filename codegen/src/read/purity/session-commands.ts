@@ -1,5 +1,7 @@
 /** Finds the commands that tie something to the session of their caller. The HTTP API refuses those. */
 import { ts } from 'ts-morph';
+import { Bindings } from '../fingerprint/bindings.js';
+import { isOwnDeclaration, isOwnSymbol } from '../own-symbols.js';
 import type { Symbols } from './symbols.js';
 import { isType, unwrap } from './syntax.js';
 import {
@@ -49,7 +51,7 @@ export class SessionCommandFinder {
   /** If a class has `sessionEnded()` and no command reads the session, any command may create what it releases. */
   #releasesUnknown({ machine, name }: Method): boolean {
     if (findMemberCode(machine, 'sessionEnded').length === 0) return false;
-    const commands = listCommandNames(machine);
+    const commands = listCommandNames(machine, this.#options.symbols);
     if (!commands.includes(name)) return false;
     return !commands.some((each) => this.#readsSession(this.#listReachedCode({ machine, name: each })));
   }
@@ -67,14 +69,17 @@ export class SessionCommandFinder {
   }
 }
 
-function listCommandNames(machine: Classes): readonly string[] {
+function listCommandNames(machine: Classes, symbols: Symbols): readonly string[] {
   const methods = machine.flatMap(({ members }) => members.filter(ts.isMethodDeclaration));
-  return methods.filter(isCommand).map(({ name }) => name.getText());
+  return methods.filter((method) => isCommand(method, symbols)).map(({ name }) => name.getText());
 }
 
-function isCommand(method: ts.MethodDeclaration): boolean {
-  const decorators = ts.getDecorators(method) ?? [];
-  return decorators.some(({ expression }) => /^(?:\w+\.)?cmd\b/.test(expression.getText()));
+function isCommand(method: ts.MethodDeclaration, { checker }: Symbols): boolean {
+  const bindings = new Bindings(checker, isOwnDeclaration(method));
+  return (ts.getDecorators(method) ?? []).some(({ expression }) => {
+    const binding = bindings.resolve(ts.isCallExpression(expression) ? expression.expression : expression);
+    return binding?.kind === 'decoraft' && binding.name === 'cmd';
+  });
 }
 
 /** Returns the methods that code calls on other entities. They receive the session of the outer call. */
@@ -85,7 +90,7 @@ function findRefCalls(code: ts.Node, symbols: Symbols): readonly Method[] {
     if (ts.isCallExpression(node) && ts.isPropertyAccessExpression(node.expression)) {
       const { aliasSymbol, aliasTypeArguments } = symbols.getType(node.expression.expression);
       const receiver = aliasTypeArguments?.[0]?.getSymbol()?.valueDeclaration;
-      if (aliasSymbol?.name === 'EntityRef' && receiver && ts.isClassLike(receiver))
+      if (isOwnSymbol(aliasSymbol, 'EntityRef') && receiver && ts.isClassLike(receiver))
         calls.push({ machine: getClassChain(receiver, symbols), name: node.expression.name.text });
     }
     ts.forEachChild(node, visit);
@@ -126,7 +131,8 @@ function hasSession(node: ts.Node, symbols: Symbols): boolean {
 
 function isOfContext({ declarations = [] }: ts.Symbol): boolean {
   return declarations.some(
-    ({ parent }) => ts.isInterfaceDeclaration(parent) && parent.name.text === 'CommandContext',
+    ({ parent }) =>
+      ts.isInterfaceDeclaration(parent) && parent.name.text === 'CommandContext' && isOwnDeclaration(parent),
   );
 }
 

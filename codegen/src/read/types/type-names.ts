@@ -8,6 +8,7 @@ import {
   type Symbol as TypeScriptSymbol,
 } from 'ts-morph';
 import type { Definition, TypeSource } from '../../type-model.js';
+import { isOwnSymbol } from '../own-symbols.js';
 
 /** The entry points with the base classes and the decorators. */
 export const CLASS_ENTRIES: ReadonlySet<string> = new Set(['decoraft', 'decoraft/workflows']);
@@ -56,7 +57,7 @@ export class Library {
   findType(symbol: TypeScriptSymbol): LibraryType | undefined {
     // Results of the library's mapped types, such as `Partial` and `Pick`.
     if (symbol.hasFlags(ts.SymbolFlags.TypeLiteral)) return undefined;
-    if (isSecretClass(symbol)) return 'secret';
+    if (isOwnSymbol(symbol.compilerSymbol, 'Secret')) return 'secret';
     const isClass = (symbol.getFlags() & (ts.SymbolFlags.Variable | ts.SymbolFlags.Class)) !== 0;
     if (!this.has(symbol)) return isClass && isFromNode(symbol) ? 'other' : undefined;
     const hasMethods = () =>
@@ -66,13 +67,6 @@ export class Library {
         .some((each) => each.hasFlags(ts.SymbolFlags.Method));
     return LIBRARY_TYPES.get(symbol.getName()) ?? (isClass || hasMethods() ? 'other' : undefined);
   }
-}
-
-/** A project may have its own class with this name. */
-function isSecretClass(symbol: TypeScriptSymbol): boolean {
-  if (symbol.getName() !== 'Secret') return false;
-  const paths = symbol.getDeclarations().map((declaration) => declaration.getSourceFile().getFilePath());
-  return paths.some((path) => /\/decoraft\/(?:dist|src)\/toolkit\/base\/secret\.(?:d\.)?ts$/.test(path));
 }
 
 /**
