@@ -10,7 +10,7 @@ import { join } from 'node:path';
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { fileURLToPath } from 'node:url';
 import * as protocol from 'decoraft/internal/protocol';
-import { encodeValue, methodId, openChannel, serviceId } from 'decoraft/internal/rpc';
+import { decodeValue, encodeValue, methodId, openChannel, serviceId } from 'decoraft/internal/rpc';
 import { connect } from 'decoraft/client';
 import { startNode } from 'decoraft/server';
 import { KeyValueClient } from '../../examples/key-value/src/generated/key-value.client.js';
@@ -63,17 +63,17 @@ async function repeat(count: number, work: (at: number) => Promise<unknown>): Pr
 
 async function measureSessions(address: string, sample: () => Promise<Sample>) {
   const channel = await openChannel(address);
-  const propose = async (proposal: protocol.ClientProposal): Promise<number> => {
+  const propose = async (proposal: protocol.ClientProposal): Promise<protocol.Reply> => {
     const response = await channel.call(GROUP, methodId('propose'), protocol.encodeClientProposal(proposal));
-    const { index, outcome } = protocol.decodeResponse(response).replies.at(0)!;
-    if (outcome.kind === 'error') throw new Error(outcome.message);
-    return index;
+    const reply = protocol.decodeResponse(response).replies.at(0)!;
+    if (reply.outcome.kind === 'error') throw new Error(reply.outcome.message);
+    return reply;
   };
-  const sessions: number[] = [];
-  const write = (at: number): Promise<number> => {
+  const sessions: protocol.SessionId[] = [];
+  const write = (at: number): Promise<unknown> => {
     const acknowledged = Math.floor(at / SESSIONS);
     const origin = {
-      session: sessions[at % SESSIONS] as protocol.SessionId,
+      session: sessions[at % SESSIONS]!,
       sequence: acknowledged + 1,
       acknowledged,
     };
@@ -84,9 +84,10 @@ async function measureSessions(address: string, sample: () => Promise<Sample>) {
     });
   };
   const empty = await sample();
-  await repeat(SESSIONS, async () =>
-    sessions.push(await propose({ kind: 'open-session', timeoutMs: 3_600_000 })),
-  );
+  await repeat(SESSIONS, async () => {
+    const opened = await propose({ kind: 'open-session', timeoutMs: 3_600_000 });
+    sessions.push(protocol.getOpenedSession(opened, decodeValue));
+  });
   await repeat(SESSIONS, write);
   const idle = await sample();
   await repeat(ENTRIES, (at) => write(SESSIONS + at));

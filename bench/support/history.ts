@@ -9,7 +9,7 @@ import {
 } from 'decoraft/internal/protocol';
 import { bootstrapLog, GroupState, MemberDirectory } from 'decoraft/internal/host';
 import { localProject } from 'decoraft/internal/project';
-import { type Entry, toIndex, type Index, NO_NODE, nodeId, toTerm } from 'decoraft/internal/raft';
+import { type Entry, toIndex, NO_NODE, nodeId, toTerm } from 'decoraft/internal/raft';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
 import { durableStorage, type NodeLog } from 'decoraft/internal/storage';
 import { setImmediate as turn } from 'node:timers/promises';
@@ -48,13 +48,18 @@ export async function writeHistory(options: HistoryOptions): Promise<void> {
   await Promise.all(logs.map((log) => bootstrapLog(log, members, { clusterId: 'bench' })));
   for (const entry of logs[0]?.entries(toIndex(1), toIndex(members.length + 1), Infinity) ?? [])
     group.apply(entry);
-  const activation = replica.upgrades.createFirstProposal();
-  const sessionIndex = members.length + 2;
-  for (let first = sessionIndex - 1; first <= entries;) {
+  const activation = createEntry(members.length + 1, replica.upgrades.createFirstProposal());
+  await Promise.all(logs.map((log) => log.append({ entries: [activation] })));
+  group.apply(activation);
+  const sessionIndex = activation.index + 1;
+  const session = replica.indexOffset.getSessionId(sessionIndex, false, replica.semantics);
+  for (let first = sessionIndex; first <= entries;) {
     // End a batch at the snapshot.
     const end = first <= snapshotAt ? snapshotAt : entries;
     const count = Math.min(ENTRIES_PER_BATCH, end - first + 1);
-    const batch = Array.from({ length: count }, (_, at) => createEntry(first + at, sessionIndex, activation));
+    const batch = Array.from({ length: count }, (_, at) =>
+      createEntry(first + at, createProposal(first + at, sessionIndex, session)),
+    );
     first += count;
     await Promise.all(logs.map((log) => log.append({ entries: batch })));
     if (first - 1 <= snapshotAt) for (const entry of batch) group.apply(entry);
@@ -76,28 +81,20 @@ function toMembers(peers: Readonly<Record<string, string>>): readonly MemberAddr
   return Object.entries(peers).map(([id, address]) => ({ id, address }));
 }
 
-function createEntry(at: Index | number, sessionIndex: number, activation: Proposal): Entry {
-  const session = sessionIndex as SessionId;
+function createProposal(at: number, sessionIndex: number, session: SessionId): Proposal {
   const sequence = at - sessionIndex;
-  const proposal =
-    sequence <= 0
-      ? encodeProposal(sequence < 0 ? activation : { kind: 'open-session', timeoutMs: SESSION_MS })
-      : encodeProposal({
-          kind: 'command',
-          origin: { session, sequence, acknowledged: sequence - 1 },
-          calls: [
-            {
-              machine: machineId('users'),
-              operation: operationId('set'),
-              args: encodeValue([`key-${at}`, `value-${at}`]),
-            },
-          ],
-        });
+  if (sequence === 0) return { kind: 'open-session', timeoutMs: SESSION_MS };
+  const args = encodeValue([`key-${at}`, `value-${at}`]);
+  const calls = [{ machine: machineId('users'), operation: operationId('set'), args }];
+  return { kind: 'command', origin: { session, sequence, acknowledged: sequence - 1 }, calls };
+}
+
+function createEntry(at: number, proposal: Proposal): Entry {
   return {
     index: toIndex(at),
     term: TERM,
     kind: 'normal',
-    data: encodeTimestampedProposal(Date.now(), proposal),
+    data: encodeTimestampedProposal(Date.now(), encodeProposal(proposal)),
   };
 }
 

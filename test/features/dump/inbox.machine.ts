@@ -37,6 +37,9 @@ export class Inbox extends StateMachine {
   @cmd takeToken(): number {
     return this.context.index;
   }
+  @cmd getSession(): number {
+    return this.context.session!;
+  }
   @qry read(): string[] {
     return this.letters;
   }

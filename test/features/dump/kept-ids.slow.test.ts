@@ -89,6 +89,7 @@ type Kinds<Value> = Record<string, (cluster: Cluster, round: string) => Promise<
 /** A new value is above all earlier ones. */
 const RISING: Kinds<number> = {
   'context.index': (cluster) => getInboxes(cluster).get('ada').takeToken(),
+  'ID of a session': (cluster) => getInboxes(cluster).get('ada').getSession(),
   'position of an event': async (cluster) => Number.parseInt((await consumeEvent(cluster)).position),
   'token of a consumer': async (cluster) => (await consumeEvent(cluster)).fencingToken,
   'token of a lock': (cluster) => new clients.Lock(cluster, 'locks', 'a').using(({ token }) => token),

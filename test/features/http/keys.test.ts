@@ -3,6 +3,7 @@ import {
   encodeOperationTable,
   encodeProposal,
   encodeTimestampedProposal,
+  getOpenedSession,
   KEYS_MACHINE,
   machineId,
   operationId,
@@ -42,7 +43,10 @@ class Group {
   /** Returns `ran`, `repeated`, or the code of the error. */
   print(principal: string, key: string, bytes = 1): string {
     const origin = this.#origins.get(principal) ?? {
-      session: this.#apply(principal, { kind: 'open-session', timeoutMs: 1_000 }).index as SessionId,
+      session: getOpenedSession(
+        this.#apply(principal, { kind: 'open-session', timeoutMs: 1_000 }),
+        decodeValue,
+      ),
       sequence: 0,
     };
     this.#origins.set(principal, origin);

@@ -4,6 +4,7 @@ import {
   type Call,
   encodeProposal,
   encodeTimestampedProposal,
+  getOpenedSession,
   type Lane,
   machineId,
   type OperationId,
@@ -76,7 +77,7 @@ export class GroupLog {
   }
 
   open(principal?: Principal): SessionId {
-    return this.append({ kind: 'open-session', timeoutMs: 5_000 }, principal).index as SessionId;
+    return getOpenedSession(this.append({ kind: 'open-session', timeoutMs: 5_000 }, principal), decodeValue);
   }
 
   command(session: SessionId, ...calls: readonly Call[]): void {

@@ -3,6 +3,7 @@ import { type StepReply, Workflows } from 'decoraft/internal/features/workflows'
 import {
   encodeProposal,
   encodeTimestampedProposal,
+  getOpenedSession,
   machineId,
   type Outcome,
   type Proposal,
@@ -40,8 +41,8 @@ export class PlotGroup {
   constructor(user?: LoggedPrincipal) {
     this.#user = user;
     this.#append(this.replica.upgrades.createFirstProposal());
-    this.#append({ kind: 'open-session', timeoutMs: 5_000 }, user);
-    this.#session = this.replica.appliedIndex as SessionId;
+    const opened = this.#append({ kind: 'open-session', timeoutMs: 5_000 }, user);
+    this.#session = getOpenedSession(opened, decodeValue);
   }
 
   get lines(): readonly string[] {

@@ -3,12 +3,13 @@ import { concatBytes, stableHash } from 'decoraft/internal/base';
 import {
   encodeOperationTable,
   encodeProposal,
+  encodeTimestampedProposal,
+  getOpenedSession,
   machineId,
   type OperationId,
   type Outcome,
   type Proposal,
   type SessionId,
-  encodeTimestampedProposal,
   type SubscriptionId,
 } from 'decoraft/internal/protocol';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
@@ -147,7 +148,7 @@ export class MachineLog {
   }
 
   open(): SessionId {
-    const session = this.#append({ kind: 'open-session', timeoutMs: 5_000 }).index as SessionId;
+    const session = getOpenedSession(this.#append({ kind: 'open-session', timeoutMs: 5_000 }), decodeValue);
     this.#sequences.set(session, 0);
     return session;
   }

@@ -336,8 +336,8 @@ class MachineDriver implements TestMachineControls {
   }
 
   $openSession(): SessionId {
-    this.#apply({ kind: 'open-session', timeoutMs: 60_000 });
-    return this.#replica.appliedIndex as SessionId;
+    const named = this.#apply({ kind: 'open-session', timeoutMs: 60_000 });
+    return (named ?? this.#replica.appliedIndex) as SessionId;
   }
 
   $endSession(session: SessionId): void {

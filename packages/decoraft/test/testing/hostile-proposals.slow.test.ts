@@ -6,10 +6,10 @@ import { seededRandom } from '../../src/toolkit/base/index.js';
 import {
   encodeProposal,
   encodeTimestampedProposal,
+  getOpenedSession,
   machineId,
   operationId,
   type Proposal,
-  type SessionId,
 } from '../../src/toolkit/protocol/index.js';
 import { decodeValue, encodeValue } from '../../src/toolkit/rpc/index.js';
 import type { Replica } from '../../src/toolkit/state-machine/index.js';
@@ -34,7 +34,7 @@ it('a command that writes the largest index of a new array is refused at once', 
       data: encodeTimestampedProposal(index, encodeProposal(proposal), HOSTILE),
     });
   };
-  const session = propose({ kind: 'open-session', timeoutMs: 5_000 }).index as SessionId;
+  const session = getOpenedSession(propose({ kind: 'open-session', timeoutMs: 5_000 }), decodeValue);
   const args = encodeValue(['a', 2 ** 32 - 2, null, false]).slice();
   const calls = Array.from({ length: 10 }, () => ({
     machine: machineId(TARGET),
@@ -94,9 +94,10 @@ it(
         const apply = (proposal: Proposal, ...replicas: Replica[]): void => {
           const index = replica.appliedIndex + 1;
           const data = encodeTimestampedProposal(index * 50, encodeProposal(proposal), HOSTILE);
-          for (const each of replicas)
-            if (each.apply({ index, term: 1, data }).outcome.kind === 'value')
-              messages.noteApplied(proposal, index);
+          for (const each of replicas) {
+            const applied = each.apply({ index, term: 1, data });
+            if (applied.outcome.kind === 'value') messages.noteApplied(proposal, applied);
+          }
         };
         apply({ kind: 'open-session', timeoutMs: 5_000 }, replica);
         for (let left = length; left > 0; left--)

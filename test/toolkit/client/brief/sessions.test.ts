@@ -1,6 +1,6 @@
 import { Lock, ReplicatedMapClient } from '@decoraft/collections/client';
 import { isBriefSession, type SessionId } from 'decoraft/internal/protocol';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { withoutVersionsAfter } from '../../../semantics/next-version.js';
 import { catchError } from '../site.js';
 import { RoomClient } from './generated/room.client.js';
@@ -56,6 +56,28 @@ describe('a page', () => {
       expect(await cluster.during(desk.read())).toEqual(['once']);
     },
   );
+
+  it('runs its first command once if the leader has predicted another ID for its session', async () => {
+    const { cluster, open } = await startSite();
+    const { desk } = await open();
+    const getSessionId = vi.spyOn(cluster.node('a').replica.indexOffset, 'getSessionId');
+    getSessionId.mockReturnValueOnce(7 as SessionId);
+    expect(await cluster.during(desk.note('once'))).toBe(1);
+    expect(getSessionId).toHaveBeenCalledTimes(2);
+    expect(await cluster.during(desk.read())).toEqual(['once']);
+  });
+
+  it('gets no session until a new group has its machines, and with them its index offset', async () => {
+    const { cluster, countSessions, open } = await startSite();
+    const { desk } = await open();
+    const { activations } = cluster.node('a').replica.machines;
+    const isNew = vi.spyOn(activations, 'semanticsVersion', 'get').mockReturnValue(undefined);
+    const noting = desk.note('late');
+    await cluster.pass(200);
+    expect(countSessions()).toEqual({ brief: 0, leases: 0 });
+    isNew.mockRestore();
+    expect(await cluster.during(noting)).toBe(1);
+  });
 
   it('repeats the commands that an ended session has not run, in order', async () => {
     const { cluster, open } = await startSite();

@@ -2,10 +2,10 @@ import { cmd, event, ref, StateMachine, sub, table } from 'decoraft';
 import {
   encodeProposal,
   encodeTimestampedProposal,
+  getOpenedSession,
   machineId,
   operationId,
   type Proposal,
-  type SessionId,
 } from 'decoraft/internal/protocol';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
 import { defineOperations, type Replica } from 'decoraft/internal/state-machine';
@@ -77,7 +77,7 @@ function getDigest(
       data: encodeTimestampedProposal(1, encodeProposal(proposal)),
     });
   apply(replica.upgrades.createFirstProposal());
-  const session = apply({ kind: 'open-session', timeoutMs: 1_000 }).index as SessionId;
+  const session = getOpenedSession(apply({ kind: 'open-session', timeoutMs: 1_000 }), decodeValue);
   const calls = [{ machine: machineId('subject'), operation: operationId('run'), args: encodeValue(args) }];
   const run = (sequence: number) =>
     apply({ kind: 'command', origin: { session, sequence, acknowledged: 0 }, calls });

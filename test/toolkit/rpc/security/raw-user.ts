@@ -4,6 +4,7 @@ import {
   decodeResponse,
   encodeProposal,
   encodeQuery,
+  getOpenedSession,
   GROUP_METHOD,
   groupServiceName,
   machineId,
@@ -14,6 +15,7 @@ import {
 } from 'decoraft/internal/protocol';
 import {
   type Channel,
+  decodeValue,
   defaultLimits,
   encodeValue,
   methodId,
@@ -55,7 +57,10 @@ export class RawUser {
 
   /** Requests a timeout of 49 days. */
   async openSession(): Promise<SessionId> {
-    return (await this.propose({ kind: 'open-session', timeoutMs: 0xffff_ffff })).index as SessionId;
+    return getOpenedSession(
+      await this.propose({ kind: 'open-session', timeoutMs: 0xffff_ffff }),
+      decodeValue,
+    );
   }
 }
 

@@ -8,6 +8,7 @@ import {
   encodeProposal,
   encodeSessionPositions,
   encodeTimestampedProposal,
+  getOpenedSession,
   GROUP_METHOD,
   type GroupInfo,
   groupServiceName,
@@ -195,7 +196,7 @@ describe('three nodes with a secret', () => {
     const opened = await until('a session is open', () =>
       propose(owner!, { kind: 'open-session', timeoutMs: 600_000 }).catch(() => undefined),
     );
-    const session = decodeResponse(opened).replies[0]!.index as SessionId;
+    const session = getOpenedSession(decodeResponse(opened).replies[0]!, decodeValue);
     const positions = encodeSessionPositions({ session, positions: [] });
     for (const attack of [
       () => propose(thief!, createCommand(session, 'write', 'a', 'b')),

@@ -2,6 +2,7 @@ import {
   encodeOperationTable,
   encodeProposal,
   encodeTimestampedProposal,
+  getOpenedSession,
   machineId,
   operationId,
   type Proposal,
@@ -154,8 +155,8 @@ function runRandomMachine(seed: number): readonly unknown[] {
   restarted.restore(first.snapshot());
   log.replicas.push(restarted);
   expect(log.call('command', 'run', seed * 8, NEVER).outcome.kind).toBe('value');
-  const sessions = [1, 2].map(
-    () => log.append({ kind: 'open-session', timeoutMs: 5_000 }).index as SessionId,
+  const sessions = [1, 2].map(() =>
+    getOpenedSession(log.append({ kind: 'open-session', timeoutMs: 5_000 }), decodeValue),
   );
   log.append({ kind: 'expire-sessions', sessions });
   return findProxies(plain);

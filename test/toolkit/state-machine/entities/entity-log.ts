@@ -2,6 +2,7 @@ import type { StateMachine } from 'decoraft';
 import {
   encodeProposal,
   encodeTimestampedProposal,
+  getOpenedSession,
   machineId,
   type Outcome,
   type Proposal,
@@ -35,7 +36,7 @@ export class EntityLog {
     [this.replica, this.twin] = [new FullReplica(CODEC, { cache }), new FullReplica(CODEC)];
     for (const replica of [this.replica, this.twin]) replica.register('things', entities(type));
     this.activate(1);
-    this.session = this.append({ kind: 'open-session', timeoutMs: 5_000 }).index as SessionId;
+    this.session = getOpenedSession(this.append({ kind: 'open-session', timeoutMs: 5_000 }), decodeValue);
   }
 
   get status() {

@@ -1,6 +1,7 @@
 import {
   encodeProposal,
   encodeTimestampedProposal,
+  getOpenedSession,
   type GroupLimits,
   machineId,
   type MessageSelection,
@@ -49,7 +50,7 @@ export class Office {
   constructor(limits: Partial<GroupLimits> = {}) {
     this.activate((name, version) => name !== 'late' && (name !== 'boxes' || version === 1));
     this.#append({ kind: 'configure', onlyFirst: false, limits });
-    this.#session = this.#append({ kind: 'open-session', timeoutMs: 5_000 }).index as SessionId;
+    this.#session = getOpenedSession(this.#append({ kind: 'open-session', timeoutMs: 5_000 }), decodeValue);
   }
 
   get status() {

@@ -3,6 +3,7 @@ import type { CheckAccess, LoggedPrincipal } from 'decoraft/internal/base';
 import {
   encodeProposal,
   encodeTimestampedProposal,
+  getOpenedSession,
   machineId,
   type Outcome,
   type Proposal,
@@ -90,7 +91,10 @@ export class SharedLog {
   /** Continues with a new session of the current principal. */
   openSession(): SessionId {
     this.#sequence = 0;
-    return (this.session = this.append({ kind: 'open-session', timeoutMs: 60_000 }).index as SessionId);
+    return (this.session = getOpenedSession(
+      this.append({ kind: 'open-session', timeoutMs: 60_000 }),
+      decodeValue,
+    ));
   }
 
   call(target: string, ...args: readonly unknown[]): unknown {

@@ -1,8 +1,8 @@
 import type { StateMachine } from 'decoraft';
 import { CacheBudget } from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
-import { machineId, type SessionId } from 'decoraft/internal/protocol';
-import { DEFAULT_QUOTAS } from 'decoraft/internal/rpc';
+import { getOpenedSession, machineId } from 'decoraft/internal/protocol';
+import { decodeValue, DEFAULT_QUOTAS } from 'decoraft/internal/rpc';
 import assert from 'node:assert';
 import { describe, expect, it } from 'vitest';
 import { define, Scripted, TableLog } from '../tables/table-log.js';
@@ -190,7 +190,7 @@ it('a live query notices a changed byte, and no command that only reads it', () 
 it('a user earns no room from the bytes that her commands have read', () => {
   const { log } = start({ count: 1 });
   log.principal = { id: 'eve', roles: [], quotas: DEFAULT_QUOTAS };
-  log.session = log.append({ kind: 'open-session', timeoutMs: 5_000 }).index as SessionId;
+  log.session = getOpenedSession(log.append({ kind: 'open-session', timeoutMs: 5_000 }), decodeValue);
   log.run(({ jobs }) => jobs.push(...Array.from({ length: 100 }, () => ({ id: 1 }))));
   expect(log.replica.quotas.getUsed('eve', 'machineBytes')).toBeGreaterThan(5_000);
 });

@@ -2,6 +2,7 @@ import { cmd, qry, ref, StateMachine, table } from 'decoraft';
 import {
   encodeProposal,
   encodeTimestampedProposal,
+  getOpenedSession,
   machineId,
   type Outcome,
   type Proposal,
@@ -89,7 +90,7 @@ export class TableLog<Machine = Words> {
     this.replica = this.#createReplica();
     this.key = isEntities(create()) ? 'a' : undefined;
     this.activate();
-    this.session = this.append({ kind: 'open-session', timeoutMs: 5_000 }).index as SessionId;
+    this.session = getOpenedSession(this.append({ kind: 'open-session', timeoutMs: 5_000 }), decodeValue);
   }
 
   /** Continues from a snapshot. */

@@ -1,11 +1,12 @@
 import { table } from 'decoraft';
-import type { SessionId } from 'decoraft/internal/protocol';
+import { getOpenedSession } from 'decoraft/internal/protocol';
 import { entities } from 'decoraft/server';
 import { testMachine } from 'decoraft/testing';
 import { describe, expect, it, vi } from 'vitest';
 import { emptyCaches } from '../../../support/caches.js';
 import { Board, Chat, Club } from './generated/operations.js';
 import { define, Scripted, TableLog, Words } from './table-log.js';
+import { decodeValue } from 'decoraft/internal/rpc';
 
 const KINDS = {
   'a single machine': () => new Words(),
@@ -346,7 +347,7 @@ it('rows count as the stored bytes of their writer', () => {
     roles: [],
     quotas: { entities: 9, messages: 9, timers: 9, storedBytes: 100_000 },
   };
-  log.session = log.append({ kind: 'open-session', timeoutMs: 5_000 }).index as SessionId;
+  log.session = getOpenedSession(log.append({ kind: 'open-session', timeoutMs: 5_000 }), decodeValue);
   const add = () => log.run((self) => self.add(1, 'x'.repeat(10_000)));
   for (let count = 0; count < 9; count++) add();
   expect(add).toThrow('storedBytes');

@@ -33,6 +33,7 @@ import {
   encodeSessionPositions,
   EventJoiner,
   type EventPosition,
+  getOpenedSession,
   getPartition,
   getSlot,
   GROUP_METHOD,
@@ -40,6 +41,7 @@ import {
   type GroupLimits,
   groupServiceName,
   hasSlot,
+  type Reply,
   type SessionId,
   type SplitInfo,
   type SubscriptionId,
@@ -159,10 +161,8 @@ class EventFollower {
 
   async #begin(): Promise<void> {
     await this.#closeExcessSessions();
-    const session = (await this.#propose({
-      kind: 'open-session',
-      timeoutMs: SESSION_TIMEOUT_MS,
-    })) as SessionId;
+    const opened = await this.#propose({ kind: 'open-session', timeoutMs: SESSION_TIMEOUT_MS });
+    const session = getOpenedSession(opened, decodeValue);
     this.#setSession(session);
     try {
       this.#subscription = await this.#subscribeAtHolder();
@@ -201,7 +201,7 @@ class EventFollower {
 
   async #resume(id: string): Promise<void> {
     const [session = 0, subscription = 0, index = 0, ordinal = 0, checksum] =
-      /^\d{1,15}(?:-\d{1,15}){4}$/.test(id) ? id.split('-').map(Number) : [];
+      /^\d{1,16}(?:-\d{1,16}){4}$/.test(id) ? id.split('-').map(Number) : [];
     this.#setSession(session as SessionId);
     if (checksum !== this.#checksum)
       throw createGapError('Last-Event-ID belongs to another event or cluster');
@@ -220,7 +220,7 @@ class EventFollower {
   async #subscribe(service: number, acknowledged: 0 | 1): Promise<SubscriptionId> {
     const origin = { session: this.#session, sequence: 1, acknowledged };
     const proposal = { kind: 'subscribe', origin, ...this.#options.call } as const;
-    return (await this.#propose(proposal, service)) as SubscriptionId;
+    return (await this.#propose(proposal, service)).index as SubscriptionId;
   }
 
   /**
@@ -317,11 +317,12 @@ class EventFollower {
   }
 
   /** Returns the index of the entry. */
-  async #propose(proposal: ClientProposal, service = this.#root): Promise<number> {
+  async #propose(proposal: ClientProposal, service = this.#root): Promise<Reply> {
     const response = await this.#call(service, GROUP_METHOD.propose, encodeClientProposal(proposal));
-    const { index, outcome } = decodeResponse(response).replies[0]!;
+    const reply = decodeResponse(response).replies[0]!;
+    const { outcome } = reply;
     if (outcome.kind === 'error') throw new DecoraftError(outcome.code, outcome.message);
-    return index;
+    return reply;
   }
 
   /** All calls may be repeated. A session that is opened twice expires. */

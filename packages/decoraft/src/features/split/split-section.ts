@@ -1,8 +1,7 @@
 /** The state of a split in snapshots. */
 import { concatBytes } from '../../toolkit/base/index.js';
-import { canonicalEncode, isBriefSession } from '../../toolkit/protocol/index.js';
+import { canonicalEncode } from '../../toolkit/protocol/index.js';
 import {
-  assertUncorrupted,
   createSection,
   decodeSectionHead,
   readSection,
@@ -35,11 +34,6 @@ export function createSplitSection(
     save() {
       const state = getState();
       return state && toSaved(state);
-    },
-    verify(saved, { index, sessions }) {
-      // Only the sessions of a child have the indexes of another log.
-      const last = saved?.parent ? 0 : (sessions.findLast(({ id }) => !isBriefSession(id))?.id ?? 0);
-      assertUncorrupted(last <= index, `session ${last} is out of order or above ${index}`);
     },
     restore: (saved) => replace(saved ? fromSaved(saved) : createSplitState()),
     convertForRestore: toRestored,

@@ -162,7 +162,7 @@ export class HostileClient {
       const proposal = messages.drawProposal();
       const [reply] = decodeResponse(await call(GROUP_METHOD.propose, encodeProposal(proposal))).replies;
       if (isVisitor) this.#reportVisitor(`propose ${proposal.kind}`);
-      return reply?.outcome.kind === 'value' && messages.noteApplied(proposal, reply.index);
+      return reply?.outcome.kind === 'value' && messages.noteApplied(proposal, reply);
     }
     const anyMethod = choose(this.#random, Object.values(GROUP_METHOD));
     return choose<() => unknown>(this.#random, [

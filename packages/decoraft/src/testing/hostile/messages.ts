@@ -9,19 +9,21 @@ import {
   encodeQuery,
   encodeSessionPositions,
   encodeWatchRequest,
+  getOpenedSession,
   KEYS_MACHINE,
   KEYS_NAME,
   machineId,
   MAX_BATCH_CALLS,
   operationId,
   type Proposal,
+  type Reply,
   type RequestId,
   type SessionId,
   type SubscriptionId,
   toJson,
   toKeyedArguments,
 } from '../../toolkit/protocol/index.js';
-import { encodeValue } from '../../toolkit/rpc/index.js';
+import { decodeValue, encodeValue } from '../../toolkit/rpc/index.js';
 import type { ApiRequest } from '../../toolkit/rpc/server/index.js';
 import { choose, integerBetween } from '../scheduler.js';
 import { STASHES, TARGET } from './target.js';
@@ -58,10 +60,11 @@ export class HostileMessages {
     this.#random = random;
   }
 
-  /** Records that a proposal has succeeded at an index. */
-  noteApplied(proposal: Proposal, index: number): void {
+  /** Records that a proposal has succeeded. */
+  noteApplied(proposal: Proposal, reply: Reply): void {
+    const { index } = reply;
     this.#lastIndex = Math.max(this.#lastIndex, index);
-    if (proposal.kind === 'open-session') this.#sessions.set(index as SessionId, 1);
+    if (proposal.kind === 'open-session') this.#sessions.set(getOpenedSession(reply, decodeValue), 1);
     if (proposal.kind === 'close-session') this.#sessions.delete(proposal.session);
     if (proposal.kind === 'subscribe') this.#subscriptions.push(index as SubscriptionId);
   }

@@ -31,9 +31,9 @@ export const BRIEF_TIMEOUT_FACTOR = 4;
 
 export const isBriefSession = (session: SessionId): boolean => session >= BRIEF_BIT;
 
-/** Returns the ID of the session that the entry at `index` opens. */
-export const toSessionId = (index: number, isBrief = false): SessionId =>
-  (isBrief ? index + BRIEF_BIT : index) as SessionId;
+/** @param serial Must be below 2^52, and higher for each session of a group. */
+export const toSessionId = (serial: number, isBrief = false): SessionId =>
+  (isBrief ? serial + BRIEF_BIT : serial) as SessionId;
 
 export function createLeaseError(): DecoraftError {
   const message = 'a brief session cannot hold anything; repeat the request in a lease';

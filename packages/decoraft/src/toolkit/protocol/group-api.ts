@@ -80,7 +80,7 @@ export const CONFIRM_SESSION = 'decoraft-confirm-session';
 
 /**
  * A key in the metadata of each request that names a session: the `BatchResponse.cluster` that has opened
- * it. The ID of a session is a log index, so another cluster may have given the same ID to another client.
+ * it. The ID of a session follows from a log index, so another cluster may have given the same ID to another client.
  */
 export const SESSION_CLUSTER = 'decoraft-cluster';
 

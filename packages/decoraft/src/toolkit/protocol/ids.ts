@@ -4,7 +4,7 @@ import { type Brand, DecoraftError, stableHash } from '../base/index.js';
 export type MachineId = Brand<number, 'MachineId'>;
 /** Identifies a method or event within its machine: the stable hash of its name. */
 export type OperationId = Brand<number, 'OperationId'>;
-/** Identifies a client's session. For a lease, it is the log index of the entry that opened it. 0 means no session. */
+/** Identifies a client's session. It follows from the index of the entry that opened it. 0 means no session. */
 export type SessionId = Brand<number, 'SessionId'>;
 /** Identifies a subscription: the log index of the entry that created it. */
 export type SubscriptionId = Brand<number, 'SubscriptionId'>;

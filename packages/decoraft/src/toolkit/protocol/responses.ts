@@ -1,5 +1,6 @@
 import { ByteReader, ByteWriter, type ErrorCode, isErrorCode, NO_BYTES } from '../base/index.js';
 import { readSlots, type SlotRange, writeSlots } from './splits.js';
+import { type SessionId } from './ids.js';
 
 /** The first byte of an outcome with a stack. A value begins with 0, and any other error with 1. */
 const ERROR_WITH_STACK = 2;
@@ -138,4 +139,13 @@ function readOutcome(reader: ByteReader): Outcome {
     data: reader.bytes(),
     ...(tag === ERROR_WITH_STACK && { stack: reader.text() }),
   };
+}
+
+/** Returns the session of a successful request to open one. The reply only names an ID that differs from its index. */
+export function getOpenedSession(
+  { index, outcome }: Pick<Reply, 'index' | 'outcome'>,
+  decode: (bytes: Uint8Array) => unknown,
+): SessionId {
+  const isNamed = outcome.kind === 'value' && outcome.value.length > 0;
+  return (isNamed ? decode(outcome.value) : index) as SessionId;
 }

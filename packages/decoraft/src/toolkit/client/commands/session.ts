@@ -11,7 +11,7 @@ import { isTransient } from '../connection/retry.js';
 
 /** A client's session has expired, with its locks and the replies stored for its retries. */
 export interface SessionExpired {
-  /** The ID of the session: the log index at which it was opened. */
+  /** The ID of the session. */
   readonly session: number;
   /** Its code is `SessionExpired`. */
   readonly error: DecoraftError;

@@ -17,6 +17,7 @@ import type { Duties } from '../duties/duty.js';
 import type { SessionKeeper } from '../duties/session-keeper.js';
 import type { SessionQuotas } from '../duties/user-limits.js';
 import type { SpaceQuota } from '../duties/space-quota.js';
+import { isNewGroup } from '../members/first-versions.js';
 import type { RaftNode } from '../node/raft-node.js';
 import type { SessionSequencer } from './session-sequencer.js';
 
@@ -80,6 +81,7 @@ export function listCommandChecks(parts: Parts): CommandChecks {
       () => parts.duties.checkRequest(),
       checkOwnership,
       checkSession,
+      checkFounding,
       checkTicket(parts),
       checkBatchBytes,
       checkImport,
@@ -103,6 +105,12 @@ function checkOwnership({ node, proposal }: CommandRequest): void {
 
 function checkSession({ context, node, proposal }: CommandRequest): void {
   assertOwnSession(node.replica, getSession(proposal), context);
+}
+
+/** A new group gets its index offset with its machines. An earlier session could have the ID of one in a dump. */
+function checkFounding({ node, proposal }: CommandRequest): void {
+  if (proposal.kind === 'open-session' && isNewGroup(node))
+    throw createRefusal('Unavailable', 'the new group has not started its machines yet; retry');
 }
 
 /**

@@ -13,6 +13,7 @@ import {
   encodeProposal,
   encodeResponse,
   getCalls,
+  getOpenedSession,
   getSession,
   GROUP_METHOD,
   MAX_FIRST_CALLS,
@@ -21,7 +22,6 @@ import {
   type Proposal,
   type Reply,
   type SessionId,
-  toSessionId,
 } from '../../protocol/index.js';
 import {
   type CallContext,
@@ -219,8 +219,8 @@ export class CommandService implements Duty {
   /**
    * Appends the entry that opens a session, and its first commands as the next entry, so that both commit
    * together. The commands can already name the session, because its ID follows from the index of the first
-   * entry. If that entry opens no session, the commands find none, and do not run. No log can contain the
-   * commands after a different entry (§5.3).
+   * entry. If that entry opens no session, or one with another ID, the commands find none, and do not run. No log
+   * can contain the commands after a different entry (§5.3).
    */
   async #openWithCommands(
     request: CommandRequest,
@@ -229,7 +229,8 @@ export class CommandService implements Duty {
     const { context, node } = request;
     const { calls, cluster } = first!;
     const index = node.proposer.flush() + 1;
-    const session = toSessionId(index, opening.isBrief);
+    const { indexOffset, semantics } = node.replica;
+    const session = indexOffset.getSessionId(index, opening.isBrief, semantics);
     const applying = this.#append(request, opening);
     const isAppended = node.proposer.flush() === index;
     const mayRun =
@@ -237,10 +238,9 @@ export class CommandService implements Duty {
     const running = mayRun ? this.#appendFirst(request, session, calls) : undefined;
     const [opened, ran] = await Promise.all([applying, running]);
     const { outcome } = opened;
-    const isNew =
-      outcome.kind === 'value' && (outcome.value.length === 0 || decodeValue(outcome.value) === session);
+    const isNew = outcome.kind === 'value' && getOpenedSession(opened, decodeValue) === session;
     const own = ran ? (ran.replies ?? [ran]) : refuseCalls(calls.slice(0, 1), new Map());
-    // If an earlier attempt has opened the session, the client fetches the replies from that session.
+    // Otherwise the client repeats the commands in the session that it receives, which may have their replies.
     return encodeReplies(node, context, isNew ? [opened, ...own] : [opened]);
   }
 

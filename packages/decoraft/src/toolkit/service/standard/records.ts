@@ -47,7 +47,7 @@ export interface SessionsPage {
 
 /** A client's session. The time of the last keep-alive is missing, because only the leader knows it. */
 export interface SessionRecord {
-  /** Log index of the entry that opened it. For a brief session, 2⁵² more. */
+  /** Rises with each session of the group. That of a brief session is 2⁵² or more. */
   readonly id: number;
   /** ID of the principal that opened it; absent without authentication. */
   readonly principal?: string;

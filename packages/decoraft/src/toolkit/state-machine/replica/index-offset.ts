@@ -1,14 +1,16 @@
 /**
  * # Indexes that never go back
  *
- * Fencing tokens and the positions of events come from the index of an entry, and other systems store them. A new
- * cluster may replace an old one, so its numbers must be higher, although its log begins at 1. The founders write
+ * Fencing tokens, the positions of events and the IDs of sessions come from the index of an entry, and outlive its log.
+ * A new cluster may replace an old one, so its numbers must be higher, although its log begins at 1. The founders write
  * their first entries independently, and cannot take an index from their clocks. So the group adds an **offset** to each
  * index that it shows to a program. The time in the first leader's entry decides that offset.
  *
  * A restored log and the child of a split begin at a high index, and need no offset. Logs depend on each number here.
  */
+import { type SessionId, toSessionId } from '../../protocol/index.js';
 import { createSection, type Section } from '../sections/sections.js';
+import type { Semantics } from '../semantics/versions.js';
 
 /** More entries than any group writes. Only the log of a founded group has lower indexes. */
 const MIN_INDEX_JUMP = 1e12;
@@ -17,6 +19,10 @@ export const INDEXES_PER_MS = 1_000;
 export const INDEX_EPOCH_MS = Date.UTC(2025, 0);
 /** A century, so that a wrong clock cannot use up the indexes. */
 const MAX_ELAPSED_MS = 100 * 365 * 86_400_000;
+
+/** The highest IDs of leases are kept for a group whose import has raised its indexes to the bit of brief sessions. */
+const RESERVED_SESSION_IDS = 2 ** 48;
+const FIRST_RESERVED_SESSION_ID = 2 ** 52 - RESERVED_SESSION_IDS;
 
 /** Returns a distance between two indexes that exceeds the entries of any group in this time. */
 export function getIndexJump(elapsedMs: number): number {
@@ -44,13 +50,31 @@ export class IndexOffset {
     return this.#start ? this.#start.shown - this.#start.index : 0;
   }
 
+  /**
+   * Returns the ID of the session that the entry at `index` opens.
+   *
+   * A leader predicts that ID before the earlier entries are applied, and one of those may activate other semantics or
+   * raise the offset. The ID that it has predicted must then belong to no session. So each such change moves the IDs by
+   * at least `idMargin`, which exceeds the entries that can be pending.
+   */
+  getSessionId(index: number, isBrief: boolean | undefined, { sessions }: Semantics): SessionId {
+    if (sessions.idMargin === 0) return toSessionId(index, isBrief);
+    const reserved = FIRST_RESERVED_SESSION_ID + (index % RESERVED_SESSION_IDS);
+    return toSessionId(Math.min(index + this.value + sessions.idMargin, reserved), isBrief);
+  }
+
   /** Must be called for the entry that first activates a group's machines. No command can precede it. */
   found(index: number, timeMs: number): void {
     if (index < MIN_INDEX_JUMP) this.raise(index, getIndexJump(timeMs - INDEX_EPOCH_MS));
   }
 
-  /** Makes programs see at least `shown` for the entry at `index`. */
-  raise(index: number, shown: number): void {
-    if (shown > index + this.value) this.#start = { index, shown };
+  /**
+   * Makes programs see at least `shown` for the entry at `index`.
+   *
+   * @param minStep The least amount by which the offset rises, if it must rise. See {@link getSessionId}.
+   */
+  raise(index: number, shown: number, minStep = 0): void {
+    const current = index + this.value;
+    if (shown > current) this.#start = { index, shown: Math.max(shown, current + minStep) };
   }
 }

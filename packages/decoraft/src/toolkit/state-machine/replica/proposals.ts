@@ -9,7 +9,6 @@ import {
   type SessionId,
   type SubscribeProposal,
   type SubscriptionId,
-  toSessionId,
   type UpgradeMachinesProposal,
 } from '../../protocol/index.js';
 import { EMPTY_OUTCOME, type LogEntry, toErrorOutcome, WITHDRAWN_OUTCOME } from '../entry/entry-result.js';
@@ -86,12 +85,17 @@ export function* executeProposal(
 function openSession(state: ReplicaState, index: number, proposal: OpenSessionProposal): Outcome {
   const earlier = state.tickets.findSession(proposal);
   if (earlier !== undefined) return { kind: 'value', value: state.codec.encode(earlier) };
-  const id = toSessionId(index, proposal.isBrief && state.semantics.sessions.mayBeBrief);
+  const { semantics } = state;
+  const id = state.indexOffset.getSessionId(
+    index,
+    proposal.isBrief && semantics.sessions.mayBeBrief,
+    semantics,
+  );
   const session = state.sessions.open(id, proposal, state.principal);
   state.tickets.record(id, proposal);
-  if (isBriefSession(id)) return { kind: 'value', value: state.codec.encode(id) };
-  for (const feature of state.features.all) feature.sessionOpened?.(session);
-  return EMPTY_OUTCOME;
+  if (!isBriefSession(id)) for (const feature of state.features.all) feature.sessionOpened?.(session);
+  // Without a value, the client takes the index of the reply.
+  return id === index ? EMPTY_OUTCOME : { kind: 'value', value: state.codec.encode(id) };
 }
 
 function* activate(state: ReplicaState, proposal: UpgradeMachinesProposal, index: number): PausableWork {

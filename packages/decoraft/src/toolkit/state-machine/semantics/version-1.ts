@@ -41,6 +41,11 @@ export const VERSION_1 = {
     maxEndedTickets: 4_096,
     /** See `protocol/brief-sessions.ts`. */
     mayBeBrief: false,
+    /**
+     * Makes the IDs of sessions follow the indexes that programs see, at this distance, so that no ID returns after an
+     * import. With 0, they follow the log's own indexes. See `IndexOffset.getSessionId`.
+     */
+    idMargin: 0,
   },
 
   timers: {

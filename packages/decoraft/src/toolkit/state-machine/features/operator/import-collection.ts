@@ -79,7 +79,7 @@ export class ImportedCollection {
     }
     timers.adopt(machine.id, this.#timers, getNextTimerId(this.#timers, Math.max(position.time, dumpedMs)));
 
-    // The sessions of the old cluster would never end, and new ones may get their IDs.
+    // The sessions of the old cluster would never end, and so would hold their locks for good.
     const sessions = machine.instance.sessionEnded ? listSessions(this.#fields) : [];
     const run = (self: RegisteredMachine): Uint8Array => {
       for (const session of sessions)

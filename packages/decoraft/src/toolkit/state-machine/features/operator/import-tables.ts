@@ -54,8 +54,10 @@ export function createPositionsTable(core: ReplicaCore): GroupTable<DumpedPositi
     compare,
     adopt(rows) {
       const statuses = compare(rows);
-      for (const { index } of core.features.ownership.hasNeighbours ? [] : rows)
-        core.indexOffset.raise(core.commands.index, Math.min(Math.ceil(index) || 0, MAX_IMPORTED_INDEX));
+      for (const { index } of core.features.ownership.hasNeighbours ? [] : rows) {
+        const shown = Math.min(Math.ceil(index) || 0, MAX_IMPORTED_INDEX);
+        core.indexOffset.raise(core.commands.index, shown, core.semantics.sessions.idMargin);
+      }
       return statuses;
     },
   };
