@@ -104,6 +104,7 @@ export const PROBLEM_CODES = [
   'awaited-result-changed',
   'called-service-changed',
   'event-changed',
+  'enum-renumbered',
   'release-outdated',
   'release-missing',
   'release-edited',
@@ -127,6 +128,7 @@ export const PROBLEM_CODES = [
   'type-rest-parameter',
   'type-too-deep',
   'type-not-exported',
+  'type-untagged-union',
 ] as const;
 
 export type ProblemCode = (typeof PROBLEM_CODES)[number];
@@ -152,6 +154,8 @@ export interface Finding {
   readonly remedy: string;
 }
 
+export const isError = ({ code }: Finding): boolean => !WARNINGS.has(code);
+
 /** An error prevents generation; a warning does not. */
 export interface Problem extends Finding {
   readonly severity: 'error' | 'warning';
@@ -162,7 +166,7 @@ export function sortProblems(findings: readonly Finding[]): readonly Problem[] {
   const unique = new Map(findings.map((finding) => [JSON.stringify(finding), finding]));
   const problems = [...unique.values()].map((finding): Problem => ({
     ...finding,
-    severity: WARNINGS.has(finding.code) ? 'warning' : 'error',
+    severity: isError(finding) ? 'error' : 'warning',
   }));
   return problems.toSorted(
     (left, right) =>

@@ -95,6 +95,8 @@ export interface PropertyModel {
   readonly name: string;
   /** Identifies its declaration, if it has one. Not part of the type. */
   readonly declaredAt?: string | undefined;
+  /** The member of an enum whose value is the name, if any. */
+  readonly enumKey?: TypeModel;
   readonly type: TypeModel;
   readonly isOptional: boolean;
   readonly isReadonly: boolean;
@@ -127,8 +129,10 @@ export interface Definition {
   readonly namespaces: readonly string[];
   readonly origin: TypeSource;
   readonly isEnum: boolean;
-  /** The values of an enum, by their names. */
-  readonly members?: Readonly<Record<string, string>>;
+  /** The constant values of an enum, by their names. */
+  readonly members?: Readonly<Record<string, string | number>>;
+  /** Whether an enum has nothing but {@link members}: no computed member, and no namespace of the same name. */
+  readonly isConstant?: boolean;
   /** Unsupported if no checked value has this type, so that it was never read. */
   readonly structure: TypeModel;
 }

@@ -16,6 +16,8 @@ export interface Row {
 
 const machine = (body: string): string => `class Store extends StateMachine { ${body} }`;
 const PUT = '@cmd put(key: string): void {}';
+const ACT = '@cmd act(action: Action): void {}';
+const withEnum = (members: string, body: string): string => `${machine(body)} enum Action { ${members} }`;
 
 export const ROWS: readonly Row[] = [
   { claim: 'nothing changed', before: PUT, after: PUT, changes: [] },
@@ -205,6 +207,41 @@ export const ROWS: readonly Row[] = [
     before: `${PUT} @sub onPut = event<(key: string) => number | string>();`,
     after: `${PUT} @sub onPut = event<(key: string) => number>();`,
     changes: ['event-changed Store.onPut', 'event-value Store.onPut'],
+  },
+  {
+    claim: 'an enum may grow at its end, and its members may get other names',
+    before: withEnum('Lock, Unlock', ACT),
+    after: withEnum('Close, Unlock, Knock', ACT),
+    changes: ['arguments-widened Store.act'],
+  },
+  {
+    claim: 'an enum in an argument cannot be renumbered',
+    before: withEnum('Lock, Unlock', ACT),
+    after: withEnum('Knock, Lock, Unlock', ACT),
+    changes: ['enum-changed Store.act', 'arguments-widened Store.act'],
+  },
+  ...[
+    '@qry read(): { last?: Action }[] { return []; }',
+    '@qry read(): Partial<Record<Action, number>> { return {}; }',
+    '@qry read(): { [Action.Lock]: string; [Action.Unlock]: string }[] { return []; }',
+    '@qry read(filter: Unchecked<Action>): void {}',
+  ].map((member): Row => ({
+    claim: `the members of an enum cannot change places in ${member}`,
+    before: withEnum('Lock, Unlock', member),
+    after: withEnum('Unlock, Lock', member),
+    changes: ['enum-changed Store.read'],
+  })),
+  {
+    claim: 'an enum cannot be renumbered under a new name',
+    before: withEnum('Lock, Unlock', ACT),
+    after: withEnum('Unlock, Lock', ACT).replaceAll('Action', 'Move'),
+    changes: ['enum-changed Store.act'],
+  },
+  {
+    claim: 'an enum in an event cannot be renumbered: undelivered events have the old values',
+    before: withEnum('Lock, Unlock', '@sub onActed = event<() => Action>();'),
+    after: withEnum('Unlock, Lock', '@sub onActed = event<() => Action>();'),
+    changes: ['enum-renumbered Store.onActed', 'enum-changed Store.onActed'],
   },
   {
     claim: 'a field may be added',

@@ -5,7 +5,7 @@ import { lockText } from '../src/lock/lock-text.js';
 import { type Row, ROWS } from './lock-rows.js';
 import { release, Workspace } from './workspace.js';
 
-const IMPORTS = `import { cmd, event, field, qry, rpc, RpcService, StateMachine, sub } from 'decoraft'; import { signal, Workflow, workflow } from 'decoraft/workflows';\n`;
+const IMPORTS = `import { cmd, event, field, qry, rpc, RpcService, StateMachine, sub, type Unchecked } from 'decoraft'; import { signal, Workflow, workflow } from 'decoraft/workflows';\n`;
 
 const DECORAFT = readFileSync(new URL('fixtures/modules/decoraft.d.ts', import.meta.url), 'utf8');
 

@@ -12,7 +12,7 @@ import {
   type NamedMachine,
 } from '../model.js';
 import type { ModuleCache } from '../modules/cache.js';
-import { type Finding, type Position, PROBLEM_CODES } from '../problem.js';
+import { type Finding, isError, type Position, PROBLEM_CODES } from '../problem.js';
 import { checkDeferredCommands } from './access-checks.js';
 import { checkLibraries } from './library-checks.js';
 import {
@@ -29,6 +29,7 @@ import { checkEffects, checkPurity } from './purity-checks.js';
 import { checkSecrets } from './secret-checks.js';
 import { checkEvolution, checkState } from './state-checks.js';
 import { TypeChecks } from './type-checks.js';
+import { checkUnions } from './union-checks.js';
 import { checkWorkflows } from './workflow-checks.js';
 
 /**
@@ -80,6 +81,8 @@ function checkClass(model: ClassModel): readonly Finding[] {
     ...checkSecrets(model),
     ...(model.kind === 'machine' ? [...checkSchedules(model), ...checkEvolution(model)] : []),
   ];
+  // Only types without errors have schemas.
+  if (!problems.some(isError)) problems.push(...checkUnions(model));
   if (model.kind === 'service') return problems;
   // Impure code may be allowed by comments, and does not affect the shape of the class.
   const impure = [...checkPurity(model), ...checkEffects(model)];

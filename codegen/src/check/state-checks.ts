@@ -149,6 +149,7 @@ function checkImports({ code, name = '', position }: MachineModel): readonly Fin
     position,
     subject: name,
     message: `reaches code that no release could keep: ${fault}`,
-    remedy: 'Install or build that package. If it has native code, call it from a service instead.',
+    remedy:
+      'Install or build that package, but never `@decoraft/…`, which `decoraft` contains: see docs/start/install.md. If it has native code, call it from a service instead.',
   }));
 }

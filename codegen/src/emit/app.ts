@@ -1,9 +1,10 @@
 /** Emits the two files that cover all classes with a name: one for nodes, and one for clients. */
+import type { LockedClass } from '../lock/lock.js';
 import type { Registration } from '../model.js';
 import { clientFileName, Imports, operationsFileName, type OutputFile } from './imports.js';
 import { header, indent, propertyName, quote, wrapLines } from './source-text.js';
 
-export interface AppClass {
+export interface AppClass extends Pick<LockedClass, 'enums'> {
   readonly name: string;
   /** Absolute. */
   readonly sourcePath: string;
@@ -95,7 +96,24 @@ export function emitAppClient(classes: readonly AppClass[], file: OutputFile): s
     ]),
     '}',
     '',
+    ...emitEnumExports(classes, imports),
   ]);
+}
+
+/** Passes on the enums of the clients. A name that stands for enums of several files stays with those clients. */
+function emitEnumExports(classes: readonly AppClass[], imports: Imports): readonly string[] {
+  const all = classes.flatMap((owner) =>
+    Object.values(owner.enums ?? {}).flatMap(({ exports }) =>
+      exports ? { name: exports[0], source: exports[1], owner } : [],
+    ),
+  );
+  const lines = [...Map.groupBy(all, ({ name }) => name)].flatMap(([name, [first, ...others]]) => {
+    const { owner, source } = first!;
+    if (others.some((other) => other.source !== source)) return [];
+    const specifier = imports.getSpecifier(`${owner.directory}/${clientFileName(owner)}`);
+    return `export { ${name} } from ${quote(specifier)};`;
+  });
+  return lines.length > 0 ? [...lines.toSorted(), ''] : [];
 }
 
 function emitClientParts(each: AppClass, imports: Imports) {

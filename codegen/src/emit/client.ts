@@ -1,6 +1,7 @@
 import { InvariantViolation, unreachable } from 'decoraft/internal/base';
+import { type ClientEnum, listClientEnums } from '../enums.js';
+import { createErrorType, createProperty } from '../lock/error-types.js';
 import {
-  type ErrorModel,
   isIndexMember,
   isInternal,
   type MemberModel,
@@ -8,16 +9,16 @@ import {
   type NamedMachine,
   type ParameterModel,
 } from '../model.js';
-import { createUnion, type PropertyModel, type TypeModel } from '../type-model.js';
 import {
   type ClientOptions,
   emitClassDocumentation,
   emitDocumentation,
   SourceLinks,
 } from './documentation.js';
+import { emitEnums, getCopyName } from './enums.js';
 import { Imports, type OutputFile, relativePath, tableFileName } from './imports.js';
-import { emitErrorCodes, TABLE_NAME } from './operations.js';
-import { header, indent, propertyName, quote, wrapLines } from './source-text.js';
+import { TABLE_NAME } from './operations.js';
+import { emitLiteral, header, indent, propertyName, quote, wrapLines } from './source-text.js';
 import { TypeText } from './type-text.js';
 
 /** Names in a client's file that concern the errors of its machine or service. */
@@ -30,6 +31,15 @@ interface ErrorNames {
 export function getErrorNames(name: string, members: readonly MemberModel[]): ErrorNames | undefined {
   if (members.every(({ errors }) => errors.length === 0)) return undefined;
   return { errors: `${name}Errors`, guard: `is${name}Error` };
+}
+
+/** Returns the names that the file of a client declares, which its imports must avoid. */
+export function listDeclaredNames(
+  className: string,
+  errors: ErrorNames | undefined,
+  enums: readonly ClientEnum[],
+): readonly string[] {
+  return [className, ...(errors ? [errors.errors, errors.guard] : []), ...enums.map(getCopyName)];
 }
 
 /** Emits the errors of each method as a type, and a type guard for them. */
@@ -57,20 +67,13 @@ export function emitErrors(
   ];
 }
 
-function createErrorType(errors: readonly ErrorModel[]): TypeModel {
-  return createUnion(
-    errors.map(({ code, data, isDataOptional }) => ({
-      kind: 'object',
-      properties: [
-        createProperty('code', { kind: 'literal', value: code }),
-        ...(data ? [{ ...createProperty('data', data), isOptional: isDataOptional }] : []),
-      ],
-    })),
-  );
-}
-
-function createProperty(name: string, type: TypeModel): PropertyModel {
-  return { name, type, isOptional: false, isReadonly: true };
+/** Emits an object with the error codes that each method declares. */
+function emitErrorCodes(declaring: readonly MemberModel[]): string {
+  const properties = declaring.map(({ errors, name }) => {
+    const codes = new Set(errors.map(({ code }) => emitLiteral(code)));
+    return `${propertyName(name)}: [${[...codes].join(', ')}]`;
+  });
+  return `{ ${properties.join(', ')} }`;
 }
 
 /** The names that the methods of events import from the runtime. */
@@ -99,7 +102,8 @@ export function emitClient(machine: NamedMachine, file: OutputFile, { hasLinks }
   const className = `${machine.name}Client`;
   const members = machine.members.filter((member) => !isInternal(member) && !isIndexMember(member));
   const errors = getErrorNames(machine.name, members);
-  const imports = new Imports(file, [className, ...(errors ? [errors.errors, errors.guard] : [])]);
+  const enums = listClientEnums(machine);
+  const imports = new Imports(file, listDeclaredNames(className, errors, enums));
   const { client } = machine.runtime;
   // Names of the runtime are imported first, so that clashing names of the user get the alias.
   const head = emitClassHead(machine, {
@@ -117,6 +121,7 @@ export function emitClient(machine: NamedMachine, file: OutputFile, { hasLinks }
   ]);
   const indexes = emitIndexes(machine, imports, types, links);
   const declared = errors ? emitErrors(errors, members.map(toThrower), { imports, types, client }) : [];
+  const copies = emitEnums(enums, types);
   return wrapLines([
     ...header(relativePath(file.path, machine.sourcePath)),
     ...imports.emit(),
@@ -127,6 +132,7 @@ export function emitClient(machine: NamedMachine, file: OutputFile, { hasLinks }
     '}',
     '',
     ...declared,
+    ...copies,
   ]);
 }
 

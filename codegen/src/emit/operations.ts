@@ -19,7 +19,7 @@ import {
 } from '../model.js';
 import { Schemas } from '../schemas.js';
 import { relativePath } from './imports.js';
-import { emitLiteral, header, propertyName, WIDTH } from './source-text.js';
+import { header, WIDTH } from './source-text.js';
 
 /** Creates the table against which nodes check calls to a machine. */
 export function createOperationTable(machine: NamedMachine, version = 1): OperationTable {
@@ -130,13 +130,4 @@ function wrap(statement: string): readonly string[] {
     else lines[lines.length - 1] += part;
   }
   return lines;
-}
-
-/** Emits an object with the error codes that each method declares. */
-export function emitErrorCodes(declaring: readonly MemberModel[]): string {
-  const properties = declaring.map(({ errors, name }) => {
-    const codes = new Set(errors.map(({ code }) => emitLiteral(code)));
-    return `${propertyName(name)}: [${[...codes].join(', ')}]`;
-  });
-  return `{ ${properties.join(', ')} }`;
 }

@@ -1,6 +1,7 @@
 import { compareText } from 'decoraft/internal/base';
 import type { ClassDescription } from 'decoraft/internal/protocol';
 import { isAbsolute } from 'pathe';
+import { createErrorTypes } from '../lock/error-types.js';
 import { getClassKey } from '../lock/lock.js';
 import { createStateTypes } from '../lock/state-types.js';
 import type { NamedClass } from '../model.js';
@@ -8,7 +9,7 @@ import { readSource } from '../read/fingerprint/modules.js';
 import { type Build, isBuiltIn } from '../releases/plan.js';
 import { listEarlierServiceCalls } from '../releases/services.js';
 import { getImportSpecifier, Imports, type OutputFile, relativePath, tableFileName } from './imports.js';
-import { emitErrorCodes, TABLE_NAME } from './operations.js';
+import { TABLE_NAME } from './operations.js';
 import { emitLiteral, header, indent, propertyName, quote, wrapLines } from './source-text.js';
 
 /**
@@ -32,19 +33,16 @@ export function emitOperations(
       : imports.value(runtime.machine, 'defineOperations');
   const source = imports.value(imports.getSpecifier(sourcePath), exportedName, 'Source');
   const table = imports.value(imports.getSpecifier(tableFileName(model)), TABLE_NAME);
-  // A machine sends every error to its caller, a service only the declared ones.
-  const declaring = kind === 'service' ? model.members.filter(({ errors }) => errors.length > 0) : [];
-  const codes = declaring.length > 0 ? `, ${emitErrorCodes(declaring)}` : '';
-  const facts = build && [
-    ...emitFacts(build, imports.value(applicationPath!, 'application')),
-    ...emitProjectFacts(build, file),
-  ];
+  // A machine runs from its release or draft, which has the types of its errors.
+  const facts = build
+    ? [...emitFacts(build, imports.value(applicationPath!, 'application')), ...emitProjectFacts(build, file)]
+    : emitProperties(createErrorTypes(model) ?? {});
   const start = `export const ${name}: typeof ${source} = ${define}(${source}, ${table}`;
   return wrapLines([
     ...header(relativePath(file.path, sourcePath)),
     ...imports.emit(),
     '',
-    ...(facts ? [`${start}, {`, ...indent(facts), '});'] : [`${start}${codes});`]),
+    ...(facts.length > 0 ? [`${start}, {`, ...indent(facts), '});'] : [`${start});`]),
     `export type ${name} = ${source};`,
     '',
   ]);

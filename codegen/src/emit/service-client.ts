@@ -1,11 +1,21 @@
+import { listClientEnums } from '../enums.js';
 import type { MemberModel, NamedService } from '../model.js';
-import { emitBody, emitClassHead, emitErrors, emitEvent, getErrorNames, importEventNames } from './client.js';
+import {
+  emitBody,
+  emitClassHead,
+  emitErrors,
+  emitEvent,
+  getErrorNames,
+  importEventNames,
+  listDeclaredNames,
+} from './client.js';
 import {
   type ClientOptions,
   emitClassDocumentation,
   emitDocumentation,
   SourceLinks,
 } from './documentation.js';
+import { emitEnums } from './enums.js';
 import { Imports, type OutputFile, relativePath } from './imports.js';
 import { getMethodKind } from './operations.js';
 import { header, indent, propertyName, wrapLines } from './source-text.js';
@@ -30,7 +40,8 @@ export function emitServiceClient(
 ): string {
   const className = `${service.name}Client`;
   const errors = getErrorNames(service.name, service.members);
-  const imports = new Imports(file, [className, ...(errors ? [errors.errors, errors.guard] : [])]);
+  const enums = listClientEnums(service);
+  const imports = new Imports(file, listDeclaredNames(className, errors, enums));
   const head = emitClassHead(service, { className, base: 'ServiceClient', imports });
   const { client } = service.runtime;
   const eventNames = importEventNames(service.members, imports, client);
@@ -42,6 +53,7 @@ export function emitServiceClient(
     return ['', ...emitDocumentation(member.documentation, link), ...emitMethod(member, types)];
   });
   const declared = errors ? emitErrors(errors, service.members, { imports, types, client }) : [];
+  const copies = emitEnums(enums, types);
   return wrapLines([
     ...header(relativePath(file.path, service.sourcePath)),
     ...imports.emit(),
@@ -52,6 +64,7 @@ export function emitServiceClient(
     '}',
     '',
     ...declared,
+    ...copies,
   ]);
 }
 

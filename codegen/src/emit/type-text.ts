@@ -1,7 +1,13 @@
 import { InvariantViolation, unreachable } from 'decoraft/internal/base';
 import { describeSchema } from 'decoraft/internal/protocol';
 import type { MemberModel, NamedClass } from '../model.js';
-import { isWritable, type TypeSource, type PropertyModel, type TypeModel } from '../type-model.js';
+import {
+  type Definition,
+  isWritable,
+  type TypeSource,
+  type PropertyModel,
+  type TypeModel,
+} from '../type-model.js';
 import type { Imports } from './imports.js';
 import { emitLiteral, propertyName, quote } from './source-text.js';
 
@@ -73,9 +79,12 @@ export class TypeText {
           return this.#emitReference('Record', [type.indexes[0].key, type.indexes[0].value]);
         return `{ ${type.properties.map((property) => this.emitProperty(property)).join('; ')} }`;
       case 'named':
-        return this.#emitReference(this.#getName(type.definition), type.typeArguments);
+        return this.#emitReference(
+          this.getName(this.#model.definitions.get(type.definition)!),
+          type.typeArguments,
+        );
       case 'enum-member': {
-        const name = this.#getName(type.definition);
+        const name = this.getName(this.#model.definitions.get(type.definition)!);
         const member = propertyName(type.member);
         return member === type.member ? `${name}.${member}` : `(typeof ${name})[${member}]`;
       }
@@ -123,8 +132,8 @@ export class TypeText {
     return definition?.origin.kind === 'not-exported' ? this.#visible(definition.structure) : type;
   }
 
-  #getName(key: string): string {
-    const { name, namespaces, origin } = this.#model.definitions.get(key)!;
+  /** Imports a named type, and returns its name in this file. */
+  getName({ name, namespaces, origin }: Definition): string {
     const [outermost, ...members] = [...namespaces, name];
     return [this.#import(outermost, origin), ...members].join('.');
   }

@@ -14,6 +14,7 @@ import { findLosses, listSenders, type Senders } from '../releases/checks.js';
 import { listIndexBuilds } from '../releases/index-parts.js';
 import { listChanges } from '../releases/losses.js';
 import { type Build, findRelease, listSteps } from '../releases/plan.js';
+import { describeRenumbered, type EnumUser, getOperationMembers } from './enums.js';
 import { readLock, signatureText, typeText } from './lock-text.js';
 import {
   getApplicationId,
@@ -161,7 +162,11 @@ function compareOperations(before: LockedClass, now: LockedClass): readonly Chan
     const is = now.operations.find(({ id }) => id === was.id);
     // The result of `args` repeats the parameters of `start`, whose changes have their own rules.
     if (is?.name === 'args' && isWorkflow(now)) return [];
-    if (is) return compareOperation(now.name, withTypes(was, before), withTypes(is, now));
+    if (is)
+      return [
+        ...compareEnums(getSubject(now.name, is), [was, before], [is, now]),
+        ...compareOperation(now.name, withTypes(was, before), withTypes(is, now)),
+      ];
     const successor = findSuccessor(was, before.operations.filter(isGone), added, { before, now });
     if (successor) renamed.add(successor);
     return [createGoneChange(now.name, was, successor)];
@@ -170,6 +175,13 @@ function compareOperations(before: LockedClass, now: LockedClass): readonly Chan
     .filter((is) => !renamed.has(is))
     .map((is) => changeBy('operation-added', getSubject(now.name, is), { after: describeOperation(is) }));
   return [...kept, ...addedChanges];
+}
+
+function compareEnums(subject: string, was: EnumUser, is: EnumUser): readonly Change[] {
+  // No client calls an internal operation. `findLosses` covers its timers and messages.
+  if (was[0].isInternal) return [];
+  const details = describeRenumbered(getOperationMembers(was), getOperationMembers(is));
+  return details.length > 0 ? [changeBy('enum-changed', subject, { details })] : [];
 }
 
 function withTypes(operation: LockedOperation, { types }: LockedClass): TypedOperation {

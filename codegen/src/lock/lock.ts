@@ -51,9 +51,22 @@ export interface LockedClass {
   readonly fields: readonly LockedField[];
   /** Named types that the schemas refer to. */
   readonly types: Readonly<Record<string, Schema>>;
+  /** The enums that the operations refer to. Absent if there are none, and in a lock of 1.0.0-rc.7 or earlier. */
+  readonly enums?: Readonly<Record<string, LockedEnum>>;
   /** Absent for a service. */
   readonly code?: LockedCode;
 }
+
+/** The values of members as text, by their names. */
+export type EnumMembers = Readonly<Record<string, string>>;
+
+export interface LockedEnum {
+  readonly members: EnumMembers;
+  /** Set if the client of the class exports a copy: its name, and the file of the original, relative to the lock. */
+  readonly exports?: readonly [name: string, source: string];
+}
+
+export type EnumPlace = 'arguments' | 'result';
 
 export interface LockedMigration extends Migration {
   /** Hashes of `migrate()`, and of the types that its result must have. */
@@ -64,7 +77,7 @@ export interface LockedMigration extends Migration {
 }
 
 /** For each field, the values of the enums in its type: `{ tasks: { 'Priority.High': '1' } }`. */
-export type StoredEnums = Readonly<Record<string, Readonly<Record<string, string>>>>;
+export type StoredEnums = Readonly<Record<string, EnumMembers>>;
 
 /** A service class as a workflow uses it. Signatures and types are text, as in the rest of the lock file. */
 export interface CalledService {
@@ -75,6 +88,8 @@ export interface CalledService {
   /** The signatures of the methods that the workflow calls, by name. */
   readonly methods: Readonly<Record<string, string>>;
   readonly types: Readonly<Record<string, string>>;
+  /** For each method with enums, their members: `{ pay: { 'Currency.Euro': '0' } }`. */
+  readonly enums?: Readonly<Record<string, EnumMembers>>;
 }
 
 export interface LockedCode extends ClassCode, Pick<CodeModel, 'defers' | 'queries'> {
@@ -82,6 +97,8 @@ export interface LockedCode extends ClassCode, Pick<CodeModel, 'defers' | 'queri
   readonly key?: string;
   readonly services?: readonly CalledService[];
   readonly enums?: StoredEnums;
+  /** A hash of the declared errors. Not part of `id`, which stays for a class that was released without it. */
+  readonly errors?: string;
   readonly migrations?: readonly LockedMigration[];
 }
 
@@ -92,9 +109,15 @@ export const isLockedMachine = (locked: LockedClass | undefined): locked is Lock
 
 export const getClassKey = ({ code, name }: LockedClass): string => code?.key ?? name;
 
+/** Whether a release with these rules has the types of its declared errors, by which nodes then trim their data. */
+export const trimsErrors = (rules: number): boolean => rules >= 4;
+
 /** Returns `Code.id` for the machines of a lock. The lock omits it, because every merge would conflict there. */
 export function getApplicationId({ classes, rules = 1 }: Lock): string {
-  const machines = classes.filter(isLockedMachine).map((each) => `${getClassKey(each)} ${each.code.id}`);
+  const machines = classes.filter(isLockedMachine).map((each) => {
+    const { errors, id } = each.code;
+    return `${getClassKey(each)} ${id}${errors && trimsErrors(rules) ? ` ${errors}` : ''}`;
+  });
   // Releases with the first rules were named without a version.
   return rules === 1 ? digest(machines.toSorted()) : digest(machines.toSorted(), rules);
 }
@@ -111,6 +134,8 @@ export interface LockedOperation {
   readonly isInternal: boolean;
   /** Known former names, oldest first. */
   readonly names: readonly string[];
+  /** Keys of `LockedClass.enums`. The result includes the data of errors. */
+  readonly enums?: Readonly<Partial<Record<EnumPlace, readonly string[]>>>;
 }
 
 export interface LockedField {

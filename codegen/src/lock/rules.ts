@@ -15,6 +15,7 @@ const safe = (why: string): RuleEntry => ({ verdict: 'safe', why });
 const clients = (why: string, remedy: string): RuleEntry => ({ verdict: 'breaks clients', why, remedy });
 const log = (why: string, remedy: string): RuleEntry => ({ verdict: 'breaks the log', why, remedy });
 
+export const KEEP_MEMBERS = 'Give each member its earlier value, and add new members at the end.';
 const ADD_NEW_COMMAND = 'Add a new command, and keep this one until no client calls it.';
 
 /** All kinds of changes that `decoraft check` reports, each with its verdict. */
@@ -61,6 +62,7 @@ export const RULES = {
     'existing listeners do not understand the new value',
     'Add a new event, and mark this one `@sub({ internal: true })` when it has no listeners.',
   ),
+  'enum-changed': clients('existing clients still use the previous value of that member', KEEP_MEMBERS),
   'method-removed': clients('clients call it', 'Keep it until no client calls it.'),
   'method-arguments': clients(
     'existing clients send arguments that it no longer accepts',
@@ -130,6 +132,7 @@ export const RULES = {
     'undelivered events have the previous type',
     'Accept both types; or keep it with `@sub({ internal: true })`, and add a new event.',
   ),
+  'enum-renumbered': log('pending timers, messages, events or runs have the previous values', KEEP_MEMBERS),
   'version-lowered': log(
     'a group that has migrated its state cannot go back',
     'Restore the releases with `npx decoraft release --from REF`, and migrate back.',

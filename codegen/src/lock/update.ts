@@ -7,6 +7,7 @@ import { Schemas } from '../schemas.js';
 import { getFirstName, isInternal, type MemberModel, type NamedClass } from '../model.js';
 import type { Finding } from '../problem.js';
 import type { GenerateOptions } from '../project.js';
+import { OperationEnums } from './enums.js';
 import { readConflictedLock, readLock } from './lock-text.js';
 import {
   type CurrentClass,
@@ -140,7 +141,11 @@ function createUnreadableLock(path: string, error: unknown): Finding {
  */
 export function toCurrentClass(model: NamedClass, root: string): CurrentClass {
   const schemas = new Schemas(model.definitions, createOpaqueSchema);
-  const operations = model.members.map((member) => toLockedOperation(model.kind, member, schemas));
+  const enums = new OperationEnums(model);
+  const operations = model.members.map((member) => ({
+    ...toLockedOperation(model.kind, member, schemas),
+    ...enums.add(member),
+  }));
   const fields = model.kind === 'machine' ? getFields(model, schemas) : [];
   return {
     kind: model.kind,
@@ -151,6 +156,7 @@ export function toCurrentClass(model: NamedClass, root: string): CurrentClass {
     operations,
     fields,
     types: schemas.types(),
+    ...enums.describe(root),
     model,
     positions: new Map(
       [...model.members, ...(model.kind === 'machine' ? model.state.fields : [])].map(

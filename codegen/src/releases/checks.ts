@@ -1,9 +1,10 @@
 import { isWorkflow } from 'decoraft/internal/protocol';
 import { IDENTIFIER } from 'decoraft/internal/base';
 import type { LockedMachine } from '../lock/lock.js';
+import { KEEP_MEMBERS } from '../lock/rules.js';
 import { parseDeferredCall } from '../model.js';
 import type { Finding } from '../problem.js';
-import { findRenumbered } from './enums.js';
+import { findRenumberedFields, findRenumberedOperations } from './enums.js';
 import { listDistinct } from './folder.js';
 import {
   classifyTables,
@@ -47,9 +48,9 @@ export function checkBuild(build: Build, senders: Senders, types: string): reado
   const findings = new Map<string, Finding>();
   const { draft, releases } = build;
   // Consumers in development do not hold back the edit of an event.
-  for (const loss of draft
-    ? findLosses(draft, build, senders).filter(({ code }) => code !== 'event-changed')
-    : []) {
+  const isOfEvent = ({ code, name }: Loss): boolean =>
+    code === 'event-changed' || (code === 'enum-renumbered' && findOlderKind(name, build) === 'sub');
+  for (const loss of draft ? findLosses(draft, build, senders).filter((each) => !isOfEvent(each)) : []) {
     const finding = describeLoss(loss, build, 'the code that was generated last', types);
     findings.set(loss.name, { ...finding, remedy: `${finding.remedy}\n    ${RESET}` });
   }
@@ -78,11 +79,13 @@ export function findLosses(older: LockedMachine, build: Build, senders: Senders)
         .filter(({ kind }) => kinds.includes(kind) && operation.kind === (kind === 'query' ? 'qry' : 'cmd'))
         .some(({ method }) => method === '*' || method === (operation.names[0] ?? operation.name));
   };
+  const isCalled = { byAny: isCalledBy(senders.calls), byRuns: isCalledBy(senders.callsOfRuns) };
   return [
     ...(isWorkflow(older) ? findRunFieldLosses(older, build) : findUnmigrated(older, build)),
-    ...findCallLosses(older, build, isCalledBy(senders.calls)),
-    ...findResultLosses(older, build, isCalledBy(senders.callsOfRuns)),
+    ...findCallLosses(older, build, isCalled.byAny),
+    ...findResultLosses(older, build, isCalled.byRuns),
     ...findEventLosses(older, build),
+    ...findRenumberedOperations(older, build, isCalled),
   ];
 }
 
@@ -99,7 +102,7 @@ function findUnmigrated(older: LockedMachine, build: Build): readonly Loss[] {
   const steps = listSteps(older.version, build);
   if (!steps) return [];
   const tables = classifyTables(older, build, steps);
-  const losses = [...findRenumbered(older, build, steps), ...findStateLosses(older, build, steps)].map(
+  const losses = [...findRenumberedFields(older, build, steps), ...findStateLosses(older, build, steps)].map(
     (loss): Loss => {
       const table = tables.get(loss.name.split('.')[0]!);
       return table ? { ...loss, table } : loss;
@@ -165,6 +168,10 @@ function describeLoss(
     'event-changed': {
       message: `undelivered events have the type of ${origin}, but ${detail}`,
       remedy: `Make the type accept the old values too. Or: ${adviseInternal('sub')}`,
+    },
+    'enum-renumbered': {
+      message: `pending timers, messages, events or runs have the values of ${origin}, but ${detail}`,
+      remedy: KEEP_MEMBERS,
     },
   };
   const keep = `A migration cannot change the keys of a table, or read its rows. Keep the table until commands have moved them. To discard them, write \`static override readonly dropped = ['${name}'];\`. If it was renamed, write \`@field({ was: '${name}' })\` before the new field.`;

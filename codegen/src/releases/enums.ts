@@ -1,42 +1,43 @@
-/** A new member in the middle of an enum keeps every stored number valid, but changes what it means. */
-import { carryFields, type Migration } from 'decoraft/internal/protocol';
-import type { LockedMachine, StoredEnums } from '../lock/lock.js';
-import type { MachineModel } from '../model.js';
-import { type Definitions, getTypeParts, type TypeModel } from '../type-model.js';
-import type { Loss } from './losses.js';
+/** Finds the numbers that older code may have left behind, and whose enum now gives them another meaning. */
+import { carryFields, isWorkflow, type Migration } from 'decoraft/internal/protocol';
+import { describeRenumbered, getOperationMembers } from '../lock/enums.js';
+import type { EnumMembers, EnumPlace, LockedMachine, LockedOperation } from '../lock/lock.js';
+import { findOperation, type IsCalled, type Loss } from './losses.js';
 
-/** Returns `undefined` if the state has no enum. */
-export function listStoredEnums({ definitions, state }: MachineModel): StoredEnums | undefined {
-  const stored = state.fields.flatMap(({ name, type }) => {
-    const members = type ? [...listMembers(type, definitions)] : [];
-    return members.length > 0 ? [[name, Object.fromEntries(members)] as const] : [];
-  });
-  return stored.length > 0 ? Object.fromEntries(stored) : undefined;
-}
-
-function* listMembers(root: TypeModel, definitions: Definitions): Iterable<readonly [string, string]> {
-  const types = new Set([root]);
-  for (const type of types) {
-    for (const part of getTypeParts(type)) types.add(part.type);
-    if (!('definition' in type)) continue;
-    const { members = {}, name, namespaces, structure } = definitions.get(type.definition)!;
-    types.add(structure);
-    for (const [member, value] of Object.entries(members))
-      yield [[...namespaces, name, member].join('.'), value];
-  }
-}
-
-export function findRenumbered(
+export function findRenumberedFields(
   older: LockedMachine,
   now: LockedMachine,
   steps: readonly Migration[],
 ): readonly Loss[] {
-  const before = steps.reduce(carryFields<StoredEnums[string]>, older.code.enums ?? {});
+  const before = steps.reduce(carryFields<EnumMembers>, older.code.enums ?? {});
   return Object.entries(now.code.enums ?? {}).flatMap(([name, members]) =>
-    Object.entries(members).flatMap(([member, value]): readonly Loss[] => {
-      const old = before[name]?.[member] ?? value;
-      const detail = `${member} was ${old} and is ${value} now; keep its value, and add new members at the end`;
-      return old === value ? [] : [{ code: 'field-changed', name, detail }];
+    describeRenumbered(before[name] ?? {}, members).map((change): Loss => {
+      const detail = `${change}; keep its value, and add new members at the end`;
+      return { code: 'field-changed', name, detail };
     }),
   );
+}
+
+/** Covers pending timers and messages, undelivered events, and the runs of workflows. */
+export function findRenumberedOperations(
+  older: LockedMachine,
+  now: LockedMachine,
+  isCalled: { readonly byAny: IsCalled; readonly byRuns: IsCalled },
+): readonly Loss[] {
+  const listLastingPlaces = (was: LockedOperation): readonly EnumPlace[] => {
+    // Old runs keep their code, and exchange all arguments and results with new clients.
+    if (isWorkflow(older) || (was.kind === 'sub' && !was.isInternal)) return ['arguments', 'result'];
+    if (isCalled.byRuns(was, 'command', 'query')) return ['arguments', 'result'];
+    return isCalled.byAny(was, 'command') ? ['arguments'] : [];
+  };
+  return older.operations.flatMap((was): readonly Loss[] => {
+    const own = findOperation(was, now);
+    if (!own) return [];
+    const places = listLastingPlaces(was);
+    const [detail] = describeRenumbered(
+      getOperationMembers([was, older], places),
+      getOperationMembers([own, now], places),
+    );
+    return detail === undefined ? [] : [{ code: 'enum-renumbered', name: own.name, detail }];
+  });
 }

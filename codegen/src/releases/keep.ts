@@ -12,8 +12,9 @@ import { isAbsolute } from 'pathe';
 import { RELEASE } from '../bundler.js';
 import { createOperationTable } from '../emit/operations.js';
 import { createFacts } from '../emit/registration.js';
+import { createErrorTypes } from '../lock/error-types.js';
 import { lockText } from '../lock/lock-text.js';
-import { getClassKey } from '../lock/lock.js';
+import { getClassKey, trimsErrors } from '../lock/lock.js';
 import { readConditions } from '../modules/graph.js';
 import { compileProgram, type ModuleCode } from '../modules/program.js';
 import { writeFiles } from '../write-files.js';
@@ -37,7 +38,7 @@ export function freeze({ builds: unsorted, id, name, number, root, rules }: Appl
   const builds = unsorted.toSorted((one, other) => compareText(one.name, other.name));
   const { classes, externals, modules: compiled } = compile(builds, root);
   const modules = compiled.map(({ code, ...head }) => createStored(head, code));
-  const descriptions = builds.map(describeClass);
+  const descriptions = builds.map((build) => describeClass(build, rules));
   return {
     manifest: {
       application: name,
@@ -77,10 +78,11 @@ function compile(builds: readonly Build[], root: string) {
   }
 }
 
-function describeClass(build: Build): Stored<ClassDescription> {
+function describeClass(build: Build, rules: number): Stored<ClassDescription> {
   const table = formatTable(createOperationTable(build.model, build.version)).join('\n');
   const entry = lockText({ classes: [build] }).replaceAll(/\n */g, '');
-  return createStored({ table, ...createFacts(build) }, entry);
+  const errors = trimsErrors(rules) ? createErrorTypes(build.model) : undefined;
+  return createStored({ table, ...createFacts(build), ...(errors && { errors }) }, entry);
 }
 
 /** Keeps the current code on this computer, for nodes and tests. Throws like {@link freeze}. */
@@ -146,7 +148,10 @@ function listChangesSince(
   const changes = builds.flatMap((build) => {
     const before = build.releases.find(({ release }) => release === last);
     if (!before) return `${build.name} is new`;
-    if (before.code.id === build.code.id) return [];
+    if (before.code.id === build.code.id) {
+      const hasOtherErrors = trimsErrors(last.rules ?? 1) && before.code.errors !== build.code.errors;
+      return hasOtherErrors ? `${build.name} changes its declared errors` : [];
+    }
     // The fingerprint has the code of a workflow under `start`, a command that the user has not written.
     const parts = listChanges(before, build).map((part) =>
       part === 'command start' && isWorkflow(build) ? 'workflow run' : part,

@@ -17,6 +17,8 @@
 import { BUNDLE_PART, type Migration, operationText, RULES_VERSION } from 'decoraft/internal/protocol';
 import { existsSync, readFileSync } from 'node:fs';
 import { digest } from '../digest.js';
+import { listStoredEnums } from '../lock/enums.js';
+import { hashErrorTypes } from '../lock/error-types.js';
 import {
   getApplicationId,
   getClassKey,
@@ -29,7 +31,6 @@ import {
 import { listNames, type NamedClass } from '../model.js';
 import { findNearest, type GeneratedFile } from '../project.js';
 import { readDraft } from './drafts.js';
-import { listStoredEnums } from './enums.js';
 import type { ReleasedClass, ReleaseFolder } from './folder.js';
 import { describeMigration, hashIndexes } from './index-parts.js';
 import { type CurrentMachine, describeState, findStep, planMigrations } from './migrations.js';
@@ -189,6 +190,7 @@ function planBuild(now: CurrentMachine, { draftId, key, releases }: Past, option
   const migrations = planMigrations(now, releases, { isReleased, repairsMigration });
   const { fingerprint, id, version } = identify(now, migrations, bundle);
   const enums = listStoredEnums(now.model);
+  const errors = hashErrorTypes(now.model);
   const called = listCalledServices(now.model.code.serviceUses, services, root);
   const code = {
     ...(key !== now.name && { key }),
@@ -200,6 +202,7 @@ function planBuild(now: CurrentMachine, { draftId, key, releases }: Past, option
     defers: now.model.code.defers,
     ...(called.length > 0 && { services: called }),
     ...(enums && { enums }),
+    ...(errors && { errors }),
   };
   return { ...now, version, code, root, releases, draft, draftId, lacksDraft };
 }

@@ -11,6 +11,7 @@ import {
   schemaText,
 } from 'decoraft/internal/protocol';
 import { resolve } from 'pathe';
+import { describeRenumbered, getOperationMembers } from '../lock/enums.js';
 import { signatureText, typeText } from '../lock/lock-text.js';
 import {
   type CalledService,
@@ -61,12 +62,16 @@ function describeCalls(service: LockedClass, uses: readonly ServiceUse[]): Calle
   if (methods.length === 0) return undefined;
   const types = getReferencedTypes(methods, [], service.types);
   const typeNames = Object.keys(types).toSorted();
+  const enums = methods
+    .filter((method) => method.enums)
+    .map((method) => [method.name, getOperationMembers([method, service])] as const);
   return {
     service: service.name,
     source: service.source,
     registrations: listNames('registration'),
     methods: Object.fromEntries(methods.map((method) => [method.name, signatureText(method)])),
     types: Object.fromEntries(typeNames.map((name) => [name, typeText(types[name]!)])),
+    ...(enums.length > 0 && { enums: Object.fromEntries(enums) }),
   };
 }
 
@@ -146,7 +151,8 @@ function findMethodChange(called: CalledService, name: string, service: LockedCl
   const was: LockedOperation = { ...signature, id: own.id, kind: own.kind, isInternal: false, names: [] };
   const types = Object.entries(called.types).map(([type, text]) => [type, parseSchema(text)] as const);
   const older = { ...service, types: Object.fromEntries(types) };
-  const change = findCallChange(was, older, service) ?? findPossibleSwap(was, older, own);
+  const [renumbered] = describeRenumbered(called.enums?.[name] ?? {}, getOperationMembers([own, service]));
+  const change = renumbered ?? findCallChange(was, older, service) ?? findPossibleSwap(was, older, own);
   if (change !== undefined || was.result.kind === 'void') return change;
   const [difference] = findResultDifferences(
     { operation: own, types: service.types },

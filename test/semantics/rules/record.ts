@@ -36,7 +36,15 @@ const COMMANDS = {
 };
 
 /** The commands of `Member`, whose values have a property that their types do not declare. */
-const MEMBER_COMMANDS = ['result', 'event', 'nestedCommand', 'nestedQuery', 'indexValue'];
+const MEMBER_COMMANDS = [
+  'result',
+  'event',
+  'nestedCommand',
+  'nestedQuery',
+  'indexValue',
+  'error',
+  'nestedError',
+];
 
 const SOURCES = {
   ...createLibrary(
@@ -109,6 +117,10 @@ export class Order extends Workflow {
 import { type Steps, workflow, Workflow } from 'decoraft/workflows';
 type Profile = { name: string };
 const count = (value: object): number => Object.keys(value).length;
+export class Taken extends Error {
+  readonly code = 'taken';
+  constructor(readonly data: Profile) { super('taken'); }
+}
 export class Member extends StateMachine {
   static readonly entities = 'members';
   private user = { name: 'Ada', hash: 'x' };
@@ -120,6 +132,21 @@ export class Member extends StateMachine {
   @cmd nestedCommand(): number { return count(ref(Member, 'b').result()); }
   @cmd nestedQuery(): number { return count(ref(Member, 'b').profile()); }
   @cmd indexValue(): number { return count(ref(Member).byName({ limit: 1 }).items[0]!.value); }
+  /** @throws {Taken} */
+  @cmd error(): void { throw new Taken(this.user); }
+  /** @throws {Taken} */
+  @qry refusal(): void { throw new Taken(this.user); }
+  @cmd nestedError(): void { ref(Member, 'b').refusal(); }
+}
+export class FailingChild extends Workflow {
+  static readonly entities = 'failingChildren';
+  /** @throws {Taken} */
+  @workflow *run(): Steps<void> { const user = { name: 'Ada', hash: 'x' }; throw new Taken(user); }
+}
+export class Guardian extends Workflow {
+  @workflow *run(): Steps<number> {
+    try { yield* this.child(FailingChild).run(); return 0; } catch (error) { return count(Object(error).data.data); }
+  }
 }
 export class Child extends Workflow {
   static readonly entities = 'children';
@@ -129,10 +156,10 @@ export class Parent extends Workflow {
   @workflow *run(): Steps<number> { return count(yield* this.child(Child).run()); }
 }`,
   'program.ts': `import { entities } from 'decoraft/server';
-import { Child, Member, Order, Parent, Till } from './src/generated/operations.js';
+import { Child, FailingChild, Guardian, Member, Order, Parent, Till } from './src/generated/operations.js';
 export const createMachines = () => ({
   tills: entities(Till), orders: entities(Order), members: entities(Member), children: entities(Child),
-  parents: entities(Parent),
+  parents: entities(Parent), failingChildren: entities(FailingChild), guardians: entities(Guardian),
 });`,
 };
 
@@ -177,5 +204,8 @@ async function run(): Promise<Omit<RulesRecording, 'files'>> {
   log.call('parents.start', 'a');
   log.settle();
   results['childResult'] = (log.query('parents.status', 'a') as { result: number }).result;
+  log.call('guardians.start', 'a');
+  log.settle();
+  results['childError'] = (log.query('guardians.status', 'a') as { result: number }).result;
   return { entries, results };
 }

@@ -12,6 +12,9 @@ const BEFORE_THIRD = '2-before-3';
 /** A log under version 2, with the calls whose results and events version 3 trims. */
 const UNTRIMMED = '2-untrimmed';
 
+/** A log under version 3, with the calls whose errors version 4 trims. */
+const WHOLE_ERRORS = '3-whole-errors';
+
 const read = (rules: number | string) =>
   JSON.parse(readFileSync(getRulesRecording(rules), 'utf8')) as RulesRecording;
 
@@ -36,7 +39,7 @@ beforeEach(() => {
   return () => debug.mockRestore();
 });
 
-it.each([...Array.from({ length: RULES_VERSION }, (_, at) => at + 1), BEFORE_THIRD, UNTRIMMED])(
+it.each([...Array.from({ length: RULES_VERSION }, (_, at) => at + 1), BEFORE_THIRD, UNTRIMMED, WHOLE_ERRORS])(
   'a log with version %s of the rules replays to its hashes, after the next release',
   async (rules) => {
     const project = open(rules);
@@ -78,6 +81,24 @@ it('the recordings differ where version 3 removes an undeclared property', () =>
   const [before, third] = [read(UNTRIMMED).results, read(3).results];
   expect([before['result'], third['result']]).toEqual([{ name: 'Ada', hash: 'x' }, { name: 'Ada' }]);
   expect(counts.map((name) => [before[name], third[name]])).toEqual(counts.map(() => [2, 1]));
+});
+
+it('the recordings differ where version 4 removes an undeclared property from an error', () => {
+  expect([read(WHOLE_ERRORS).results['childError'], read(4).results['childError']]).toEqual([2, 1]);
+});
+
+it('unchanged code that declares errors still matches its release under version 3', async () => {
+  const project = open(WHOLE_ERRORS);
+  await project.decoraft('generate');
+  await project.decoraft('release --check');
+  replay(await openReplica(project, 'unchanged'), WHOLE_ERRORS);
+});
+
+it('under version 4, another type of an error needs a release', async () => {
+  const project = open(4);
+  const path = 'src/member.machine.ts';
+  project.write({ [path]: read(4).files[path]!.replace('readonly data: Profile', 'readonly data: unknown') });
+  expect(await project.decoraft('release')).toMatch(/^Release 2: [^]*Member changes its declared errors/m);
 });
 
 it('only `decoraft release` takes the new rules for unchanged code, and says so', async () => {

@@ -1,5 +1,5 @@
 /** The parts of types that ts-morph does not expose. */
-import { ts, type Type } from 'ts-morph';
+import { ts, type Type, type Symbol as TypeScriptSymbol } from 'ts-morph';
 
 interface ProjectContext {
   readonly typeChecker: { readonly compilerObject: ts.TypeChecker };
@@ -20,6 +20,12 @@ export function getIndexSignatures(type: Type): readonly { readonly key: Type; r
 export function getTemplateParts(type: Type): { texts: readonly string[]; placeholders: readonly Type[] } {
   const { texts, types } = type.compilerType as ts.TemplateLiteralType;
   return { texts, placeholders: types.map((part) => wrap(part, type)) };
+}
+
+/** Returns the member of an enum that names a property of `owner`, as in `Record<Color, number>`. */
+export function findEnumKey({ compilerSymbol }: TypeScriptSymbol, owner: Type): Type | undefined {
+  const key = (compilerSymbol as { readonly links?: { readonly nameType?: ts.Type } }).links?.nameType;
+  return key && key.flags & ts.TypeFlags.EnumLiteral ? wrap(key, owner) : undefined;
 }
 
 /** Returns `Item` for `NoInfer<Item>`, and any other type unchanged. */

@@ -8,6 +8,8 @@ export interface TypeContext {
   readonly definitions: Definitions;
   /** @param node The type as written in the source, if available; ignored if it differs from `type`. */
   read(type: Type, node: TypeNode | undefined): TypeModel;
+  /** Reads `Color.Red`, which the compiler distinguishes from `'red'`. The only member of an enum equals it. */
+  readEnumMember(type: Type): TypeModel;
   /** Returns the type of a member, with the type arguments that the class passes to its base classes. */
   getType(symbol: TypeScriptSymbol): Type;
 }

@@ -10,7 +10,7 @@ import {
   type TypeModel,
 } from '../../type-model.js';
 import { addsData, findCarrier, getEntryTypes, hasSymbolKey, isBuiltIn, needsSymbolKey } from './carrier.js';
-import { getIndexSignatures } from './compiler.js';
+import { findEnumKey, getIndexSignatures } from './compiler.js';
 import { createUnsupported, getPlace, readOptional, type TypeContext } from './context.js';
 import {
   argumentNodes,
@@ -142,10 +142,14 @@ function readProperties(context: TypeContext, type: Type, written: TypeNode | un
   const signatures = getIndexSignatures(type);
   if (all.length + signatures.length === 0) return { kind: 'keyword', name: '{}' };
   const named = all.filter((property) => !hasSymbolKey(property)).toSorted(compareProperties);
-  const properties = named.map((property) => ({
-    ...readProperty(context, property),
-    ...(isBrandKey(property) && { isOptional: true }),
-  }));
+  const properties = named.map((property) => {
+    const enumKey = findEnumKey(property, type);
+    return {
+      ...readProperty(context, property),
+      ...(isBrandKey(property) && { isOptional: true }),
+      ...(enumKey && { enumKey: context.readEnumMember(enumKey) }),
+    };
+  });
   const indexes = readIndexes(context, type, written);
   const object: TypeModel = { kind: 'object', properties, ...(indexes.length > 0 && { indexes }) };
   if (hasExemptMembers(context, type))

@@ -1,6 +1,6 @@
 /** Reads the types that have no parts: keywords, literals, templates and enums. */
 import { type EnumMember, Node, ts, type Type, type Symbol as TypeScriptSymbol } from 'ts-morph';
-import { createUnion, type Keyword, type TypeModel } from '../../type-model.js';
+import { createUnion, type Definition, type Keyword, type TypeModel } from '../../type-model.js';
 import { getTemplateParts, hasFlags, isNever, isUnresolved } from './compiler.js';
 import { createUnsupported } from './context.js';
 
@@ -69,10 +69,15 @@ function listMembers(symbol: TypeScriptSymbol): readonly EnumMember[] {
     .flatMap((declaration) => declaration.getMembers());
 }
 
-/** Returns the constant values of an enum as text, by their names. */
-export function readEnumMembers(symbol: TypeScriptSymbol): Readonly<Record<string, string>> {
-  const constant = listMembers(symbol).filter((member) => member.getValue() !== undefined);
-  return Object.fromEntries(constant.map((member) => [member.getName(), String(member.getValue())]));
+export function readEnumMembers(symbol: TypeScriptSymbol): Pick<Definition, 'isConstant' | 'members'> {
+  const all = listMembers(symbol);
+  const constant = all.filter((member) => member.getValue() !== undefined);
+  return {
+    members: Object.fromEntries(
+      constant.map((member) => [member.getSymbolOrThrow().getName(), member.getValue()!]),
+    ),
+    isConstant: constant.length === all.length && symbol.getDeclarations().every(Node.isEnumDeclaration),
+  };
 }
 
 /** Reads the values of an enum. Like the compiler, accepts any number if a member is computed. */

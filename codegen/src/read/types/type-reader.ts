@@ -226,7 +226,7 @@ export class TypeReader implements TypeContext {
       name: getDeclaredName(symbol),
       ...this.#findOrigin(symbol, written),
       isEnum,
-      ...(isEnum && { members: readEnumMembers(symbol) }),
+      ...(isEnum && readEnumMembers(symbol)),
     };
     this.#define(key, definition, () => (isEnum ? readEnum(symbol) : this.#readAliased(symbol, type)));
     return { kind: 'named', definition: key, typeArguments: models };
@@ -246,14 +246,13 @@ export class TypeReader implements TypeContext {
     const scalar = readScalar(type);
     if (scalar) return scalar;
     if (type.isUnion()) return readUnion(this, type, written);
-    if (hasFlags(type, ts.TypeFlags.EnumLike)) return this.#readEnumMember(type);
+    if (hasFlags(type, ts.TypeFlags.EnumLike)) return this.readEnumMember(type);
     return type.isObject() || type.isIntersection()
       ? readObject(this, type, written)
       : createUnsupported('type-parameter', type);
   }
 
-  /** Reads `Color.Red`, which the compiler distinguishes from `'red'`. The only member of an enum equals it. */
-  #readEnumMember(type: Type): TypeModel {
+  readEnumMember(type: Type): TypeModel {
     const member = type.getSymbol()?.getDeclarations().find(Node.isEnumMember);
     const value = member?.getValue();
     if (!member || value === undefined) return { kind: 'widened', type: NUMBER };

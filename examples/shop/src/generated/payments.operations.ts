@@ -4,5 +4,9 @@ import { defineService } from 'decoraft/generated/server';
 import { Payments as Source } from '../payments.service.js';
 import { TABLE } from './payments.table.js';
 
-export const Payments: typeof Source = defineService(Source, TABLE, { charge: ['declined'] });
+export const Payments: typeof Source = defineService(Source, TABLE, {
+  methods: {
+    charge: "{ code: 'declined' }",
+  },
+});
 export type Payments = Source;

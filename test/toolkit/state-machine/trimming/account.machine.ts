@@ -1,5 +1,13 @@
 import { cmd, event, index, qry, ref, StateMachine, sub, type Unchecked } from 'decoraft';
-import { createUser, type Profile } from './user.js';
+import {
+  type Card,
+  type Closed,
+  createCard,
+  createClosed,
+  createUser,
+  NameTaken,
+  type Profile,
+} from './user.js';
 
 /** The methods that return `unknown` show what their own code has received. */
 export class Account extends StateMachine {
@@ -11,10 +19,13 @@ export class Account extends StateMachine {
   @sub onRenamed = event<() => Profile>();
   @sub onGreeted = event<(profile: Pick<Profile, 'name'>) => number>();
 
+  @sub onCard = event<() => Card>();
+
   @cmd rename(name: string): Profile {
     this.user.name = name;
     this.onRenamed().notify(this.user);
     this.onGreeted(this.user).notify(1);
+    this.onCard().notify(createCard(this.user));
     return this.user;
   }
 
@@ -41,6 +52,50 @@ export class Account extends StateMachine {
 
   @qry readIndex(): unknown {
     return ref(Account).byName({ prefix: this.user.name, limit: 1 }).items[0]?.value;
+  }
+
+  @qry card(): Card {
+    return createCard(this.user);
+  }
+
+  @cmd issueCard(): Card {
+    return createCard(this.user);
+  }
+
+  /** @throws {NameTaken} */
+  @cmd claim(): void {
+    throw new NameTaken(this.user);
+  }
+
+  /** @throws {NameTaken} */
+  @qry checkName(): void {
+    throw new NameTaken(this.user);
+  }
+
+  /** @throws {Closed} See {@link Closed}. */
+  @cmd reopen(): void {
+    throw createClosed(this.user);
+  }
+
+  @cmd claimSilently(): void {
+    throw new NameTaken(this.user);
+  }
+
+  @cmd claimOther(key: string): void {
+    ref(Account, key).claim();
+  }
+
+  /** @throws {NameTaken} */
+  @cmd claimOtherSilently(key: string): void {
+    ref(Account, key).claimSilently();
+  }
+
+  @qry catchOther(key: string): unknown {
+    try {
+      return ref(Account, key).checkName();
+    } catch (error) {
+      return Object(error).data.data;
+    }
   }
 
   @index byName(): { key: string; value: Profile } {

@@ -1,5 +1,5 @@
-import { rpc, RpcService } from 'decoraft';
-import { createUser, type Profile } from './user.js';
+import { DecoraftError, rpc, RpcService } from 'decoraft';
+import { type Card, createCard, createUser, NameTaken, type Profile } from './user.js';
 
 export class Directory extends RpcService {
   /** Frozen, so that a call fails if trimming changes it. */
@@ -22,6 +22,36 @@ export class Directory extends RpcService {
 
   @rpc async findLater(): Promise<Profile> {
     return this.#user;
+  }
+
+  @rpc card(): Card {
+    return createCard(this.#user);
+  }
+
+  /** @throws {NameTaken} */
+  @rpc claim(): void {
+    throw new NameTaken(this.#user);
+  }
+
+  /** @throws {NameTaken} */
+  @rpc async claimLater(): Promise<void> {
+    throw new NameTaken(this.#user);
+  }
+
+  /**
+   * Passes on a rejection, as from a call of a machine.
+   *
+   * @throws {NameTaken}
+   */
+  @rpc passOn(): void {
+    const { code, data, message } = new NameTaken(this.#user);
+    throw new DecoraftError('CommandRejected', message, { data: { code, data, message } });
+  }
+
+  /** @throws {NameTaken} */
+  @rpc async *listClaims(): AsyncGenerator<Card> {
+    yield createCard(this.#user);
+    throw new NameTaken(this.#user);
   }
 
   @rpc async *list(): AsyncGenerator<Profile> {

@@ -1,7 +1,7 @@
 import { type Steps, workflow, Workflow } from 'decoraft/workflows';
 import { Account } from './account.machine.js';
 import type { Directory } from './directory.service.js';
-import { createUser, type Profile } from './user.js';
+import { createUser, NameTaken, type Profile } from './user.js';
 
 export class Signup extends Workflow {
   static readonly entities = 'signups';
@@ -9,6 +9,39 @@ export class Signup extends Workflow {
   @workflow *run(name: string): Steps<Profile> {
     yield* this.sleep(0);
     return createUser(name);
+  }
+}
+
+export class Claim extends Workflow {
+  static readonly entities = 'claims';
+
+  /** @throws {NameTaken} */
+  @workflow *run(isOwn: boolean): Steps<void> {
+    if (isOwn) throw new NameTaken(createUser('Ada'));
+    yield* this.call(Account, 'ada').claimSilently();
+  }
+}
+
+/** Returns the data of the errors of its steps as it has received them. */
+export class ErrorAudit extends Workflow {
+  static readonly entities = 'errorAudits';
+
+  @workflow *run(): Steps<unknown[]> {
+    const steps = [
+      () => this.call(Account, 'ada').claim(),
+      () => this.query(Account, 'ada').checkName(),
+      () => this.child(Claim).run(true),
+      () => this.service<Directory>('directory').claim(),
+    ];
+    const received: unknown[] = [];
+    for (const step of steps) {
+      try {
+        yield* step();
+      } catch (error) {
+        received.push(Object(error).data.data);
+      }
+    }
+    return received;
   }
 }
 

@@ -7,15 +7,27 @@ import { createRequest, EventReader, readReply, STREAM } from '../../../features
 import { VirtualCluster } from '../../../support/virtual-cluster.js';
 import { AccountClient } from './generated/account.client.js';
 import { AuditClient } from './generated/audit.client.js';
+import { ClaimClient } from './generated/claim.client.js';
 import { DirectoryClient } from './generated/directory.client.js';
-import { Account, Audit, Directory, Signup } from './generated/operations.js';
+import { ErrorAuditClient } from './generated/error-audit.client.js';
+import { Account, Audit, Claim, Directory, ErrorAudit, Signup } from './generated/operations.js';
 import { SignupClient } from './generated/signup.client.js';
 
 const PROFILE = { name: 'Ada', score: Number.NaN };
+const CARD = { ...PROFILE, kind: 'public' };
+const TAKEN = { holder: PROFILE, byName: new Map([['Ada', CARD]]) };
 
 const cluster = new VirtualCluster(
   {},
-  { machines: () => ({ accounts: entities(Account), audits: entities(Audit), signups: entities(Signup) }) },
+  {
+    machines: () => ({
+      accounts: entities(Account),
+      audits: entities(Audit),
+      claims: entities(Claim),
+      errorAudits: entities(ErrorAudit),
+      signups: entities(Signup),
+    }),
+  },
 );
 let clients: Awaited<ReturnType<typeof connectToFollower>>;
 
@@ -26,6 +38,8 @@ async function connectToFollower() {
     accounts,
     ada: accounts.get('ada'),
     audits: AuditClient.entities(client, 'audits'),
+    claims: ClaimClient.entities(client, 'claims'),
+    errorAudits: ErrorAuditClient.entities(client, 'errorAudits'),
     signups: SignupClient.entities(client, 'signups'),
     directory: new DirectoryClient(client, 'directory'),
   };
@@ -45,6 +59,19 @@ async function readFirst<Item>(items: AsyncIterable<Item>): Promise<Item | undef
   return undefined;
 }
 
+async function readAll(items: AsyncIterable<unknown>): Promise<void> {
+  for await (const _ of items);
+}
+
+/** Returns the `message`, `code` and `data` of the error that the method has thrown. */
+const readRejection = (call: Promise<unknown>) =>
+  cluster.during(
+    call.then(
+      () => expect.unreachable(),
+      (error) => error.data,
+    ),
+  );
+
 async function* sendNames(): AsyncGenerator<string> {
   yield 'Ada';
 }
@@ -62,6 +89,41 @@ describe('a client', () => {
     ['a stream in both directions', () => readFirst(clients.directory.findEach(sendNames()))],
   ])('receives only the declared properties from %s', async (_name, call) => {
     expect(await cluster.during(call())).toStrictEqual(PROFILE);
+  });
+
+  it.each<[string, () => Promise<unknown>]>([
+    ['a command', () => clients.ada.issueCard()],
+    ['a query', () => clients.ada.card()],
+    ['a service', () => clients.directory.card()],
+    ['a stream', () => readFirst(clients.directory.listClaims())],
+  ])('receives only the properties of the tagged member of a union from %s', async (_name, call) => {
+    expect(await cluster.during(call())).toStrictEqual(CARD);
+  });
+
+  it.each<[string, () => Promise<unknown>]>([
+    ['a command', () => clients.ada.claim()],
+    ['a query', () => clients.ada.checkName()],
+    ['a live query', () => readFirst(clients.ada.live.checkName())],
+    ['the receiver of a ref that declares it', () => clients.accounts.get('zoe').claimOther('ada')],
+    ['the caller of a ref that declares it', () => clients.accounts.get('zoe').claimOtherSilently('ada')],
+    ['a workflow', () => clients.claims.get('own').run(true)],
+    ['a workflow that passes it on', () => clients.claims.get('passed').run(false)],
+    ['a service', () => clients.directory.claim()],
+    ['an asynchronous method of a service', () => clients.directory.claimLater()],
+    ['a service that passes it on', () => clients.directory.passOn()],
+    ['a stream', () => readAll(clients.directory.listClaims())],
+  ])('receives only the declared data of an error from %s', async (_name, call) => {
+    const { code, data } = await readRejection(call());
+    expect({ code, data }).toStrictEqual({ code: 'name-taken', data: TAKEN });
+  });
+
+  it('receives no data with an error that declares none, and all data with an undeclared error', async () => {
+    expect(await readRejection(clients.ada.reopen())).not.toHaveProperty('data');
+    expect((await readRejection(clients.ada.claimSilently())).data.holder.passwordHash).toBe('hash');
+  });
+
+  it('receives from a query the trimmed error that this query has caught', async () => {
+    expect(await cluster.during(clients.accounts.get('zoe').catchOther('ada'))).toStrictEqual(TAKEN);
   });
 
   it('receives nothing from a method with the result void', async () => {
@@ -123,6 +185,11 @@ it('a workflow receives trimmed results of commands, queries, children and servi
   expect(results).toStrictEqual([PROFILE, PROFILE, PROFILE, { ...PROFILE, score: 1 }]);
 });
 
+it('a workflow receives trimmed errors of commands, queries, children and services', async () => {
+  const errors = await cluster.during(clients.errorAudits.get('first').run());
+  expect(errors).toStrictEqual([TAKEN, TAKEN, TAKEN, TAKEN]);
+});
+
 describe('HTTP', () => {
   const AS_JSON = { name: 'Ada', score: 'NaN' };
   const fetch = (path: string, body?: object, headers?: Record<string, string>): Promise<Response> =>
@@ -134,6 +201,35 @@ describe('HTTP', () => {
     ['directory/find', {}],
   ])('trims the result of %s', async (path, body) => {
     expect((await cluster.during(readReply(fetch(path, body)))).body).toStrictEqual(AS_JSON);
+  });
+
+  it.each([
+    ['accounts/ada/issueCard', {}],
+    ['accounts/ada/card', undefined],
+    ['directory/card', {}],
+  ])('trims the union that %s returns', async (path, body) => {
+    const reply = await cluster.during(readReply(fetch(path, body)));
+    expect(reply.body).toStrictEqual({ ...AS_JSON, kind: 'public' });
+  });
+
+  it.each([
+    ['accounts/ada/claim', {}, {}],
+    ['accounts/ada/checkName', undefined, {}],
+    ['accounts/ada/checkName', undefined, STREAM],
+    ['directory/claim', {}, {}],
+    ['directory/listClaims', {}, STREAM],
+  ])('trims the error of %s (%#)', async (path, body, headers) => {
+    const text = await cluster.during(fetch(path, body, headers).then((response) => response.text()));
+    expect(text).toMatch(/"code":"name-taken".*"holder":\{"name":"Ada"/);
+    expect(text).not.toContain('hash');
+  });
+
+  it('trims a union in server-sent events', async () => {
+    const reader = new EventReader(await cluster.during(fetch('accounts/ada/onCard', undefined, STREAM)));
+    await cluster.during(clients.ada.rename('Ada'));
+    const value = await cluster.until('a value arrives', () => reader.values[0]);
+    expect(value).toStrictEqual({ ...AS_JSON, kind: 'public' });
+    await reader.close();
   });
 
   it.each([
@@ -151,4 +247,7 @@ describe('HTTP', () => {
 it('testMachine trims like a node', () => {
   const ada = testMachine(entities(Account)).get('ada');
   expect([ada.rename('Ada'), ada.profile(), ...ada.onRenamed()]).toStrictEqual([PROFILE, PROFILE, PROFILE]);
+  expect(() => ada.claim()).toThrow(
+    expect.objectContaining({ data: expect.objectContaining({ data: TAKEN }) }),
+  );
 });

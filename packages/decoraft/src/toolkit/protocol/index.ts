@@ -21,7 +21,11 @@ export { BRIEF_TIMEOUT_FACTOR, createLeaseError, isBriefSession, toSessionId } f
 export type { GroupRoutes } from './routes.js';
 export type * from './schema.js';
 export {
+  type ConcreteSchema,
   getBaseKind,
+  type NamedTypes,
+  type ObjectSchema,
+  type PropertySchema,
   getUnionOptions,
   isPlainObject,
   type Code,
@@ -80,6 +84,7 @@ export {
   getSchemaParts,
   toObjectSchema,
 } from './schema-parts.js';
+export { type DeclaredErrors, type ErrorTypes, findDeclaredErrors } from './declared-errors.js';
 export { dropUndeclared, type DropOptions } from './drop-undeclared.js';
 export { checkArguments, checkStoredValue, checkValue, matchesSchema } from './check-arguments.js';
 export {

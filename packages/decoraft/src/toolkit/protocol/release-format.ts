@@ -5,6 +5,7 @@
  * description of a class. Each of these is a text: a line with the format and the hash, a line of JSON, and a body.
  */
 import { DecoraftError } from '../base/index.js';
+import type { ErrorTypes } from './declared-errors.js';
 import type { Code, StateTypes } from './schema.js';
 
 /** Starts each stored text. The version of its format and its hash follow. */
@@ -15,10 +16,10 @@ const STORED_FORMAT = 2;
 
 /**
  * The rules that a new release runs under: its globals, its top-level values, the values that it may store, the
- * trimming of its results, and the IDs of its timers. A release keeps its rules for good, so that its log replays as
- * it has run.
+ * trimming of its results and errors, and the IDs of its timers. A release keeps its rules for good, so that its log
+ * replays as it has run.
  */
-export const RULES_VERSION = 3;
+export const RULES_VERSION = 4;
 
 export interface ReleaseManifest {
   /** See `Code`. */
@@ -46,6 +47,8 @@ export interface ClassDescription {
   readonly code: ClassCode;
   readonly state?: StateTypes;
   readonly takesArguments?: boolean;
+  /** Missing if no method declares an error, and in a release with rules before version 4. */
+  readonly errors?: ErrorTypes;
 }
 
 /**

@@ -5,6 +5,8 @@ import {
   DecoraftError,
   findSecrets,
   getErrorMessage,
+  getErrorMessageWithoutCode,
+  hasCode,
   InputLimit,
   isThenable,
   readSecret,
@@ -14,7 +16,10 @@ import {
 import {
   checkValue,
   createSlowSubscriberError,
+  type DeclaredErrors,
   dropUndeclared,
+  type ErrorTypes,
+  findDeclaredErrors,
   getInputParameters,
   getShape,
   type InputParameter,
@@ -261,28 +266,30 @@ interface Procedure {
   readonly method: ServiceMethod;
   /** Name for messages: `Greeter.greet`. */
   readonly where: string;
-  /** Codes of the errors that the method declares. */
-  readonly codes: readonly unknown[];
+  readonly errors: DeclaredErrors | undefined;
   readonly input: Input | undefined;
 }
-
-/** The error codes declared with `@throws`, by method. */
-export type ErrorCodes = Readonly<Record<string, readonly (string | number)[]>>;
 
 /**
  * Throws an error that the method declares as `CommandRejected`, as machines do. Rethrows any other error,
  * such as `ENOENT`, unchanged: it may contain secrets, so it must not become a message for the caller.
  */
-function rethrow({ codes, where }: Procedure, thrown: unknown): never {
+function rethrow({ errors, where }: Procedure, thrown: unknown): never {
   if (!(thrown instanceof Error)) throw thrown;
   const { code, data, message } = thrown as Error & { readonly code?: unknown; readonly data?: unknown };
-  if (!codes.includes(code)) throw thrown;
-  const details = {
+  if (!errors) throw thrown;
+  // A rejection from a call that the method has made reaches the caller too, where it counts as a declared error.
+  if (hasCode(thrown, 'CommandRejected') && errors.has(Object(data).code)) {
+    const options = { cause: thrown.cause, data: errors.trim(data) };
+    throw new DecoraftError('CommandRejected', getErrorMessageWithoutCode(thrown), options);
+  }
+  if (!errors.has(code)) throw thrown;
+  const details = errors.trim({
     message,
     code,
-    ...(data !== undefined && { data }),
+    data,
     ...(!(thrown instanceof DecoraftError) && { isFromApplication: true }),
-  };
+  });
   throw markFinal(
     'rejected',
     new DecoraftError('CommandRejected', `${where}: ${message}`, { cause: thrown, data: details }),
@@ -299,13 +306,13 @@ export interface ProcedureDescription {
 export function createMethods(
   service: RpcService,
   table: ServiceTable,
-  errors: ErrorCodes,
+  errorTypes: ErrorTypes | undefined,
 ): readonly Method[] {
-  const codes = new Map(Object.entries(errors));
   return table.methods.map((method) => {
     const where = `${table.service}.${method.name}`;
     const input = readInput(service, method, where);
-    return createMethod({ service, table, method, where, codes: codes.get(method.name) ?? [], input });
+    const errors = findDeclaredErrors(errorTypes, method.name);
+    return createMethod({ service, table, method, where, errors, input });
   });
 }
 

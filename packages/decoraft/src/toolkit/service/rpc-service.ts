@@ -1,5 +1,5 @@
 import { assertSameCopy, DecoraftError, is, markCopy, parseOptions } from '../base/index.js';
-import { parseTable, type ServiceTable } from '../protocol/index.js';
+import { type ErrorTypes, parseTable, type ServiceTable } from '../protocol/index.js';
 import type { CallContext, Method, Service } from '../rpc/index.js';
 import {
   type EventOptions,
@@ -13,29 +13,34 @@ import {
   type OptionalCallDecorator,
   type RoleOptions,
 } from '../state-machine/index.js';
-import { createMethods, type ErrorCodes, getCurrentCall } from './methods.js';
+import { createMethods, getCurrentCall } from './methods.js';
 
 type ServiceClass = abstract new (...args: never[]) => RpcService;
 
 const EVENT_OPTIONS = is.options<EventOptions<never>>({ admit: is.callback });
 
 const tables = new WeakMap<object, ServiceTable>();
-const errorCodes = new WeakMap<object, ErrorCodes>();
+const errorTypes = new WeakMap<object, ErrorTypes | undefined>();
 
 /**
  * Registers the generated table of a service class. Called by generated `operations.ts` files, not by users.
  *
  * @param table The table, or its generated text.
- * @param errors The error codes that each method declares with `@throws`.
+ * @param errors The errors that the methods declare with `@throws`.
  * @returns The class.
+ * @throws DecoraftError `InvalidArgument` if an earlier version of Decoraft has generated the caller.
  */
 export function defineService<Class extends ServiceClass>(
   service: Class,
   table: ServiceTable | string,
-  errors: ErrorCodes = {},
+  errors?: ErrorTypes,
 ): Class {
   assertSameCopy(service.prototype, `the base class of ${service.name}`);
-  errorCodes.set(service, errors);
+  if (errors && !errors.methods) {
+    const problem = `the generated files of ${service.name} lack the types of its errors`;
+    throw new DecoraftError('InvalidArgument', `${problem}; run \`decoraft generate\``);
+  }
+  errorTypes.set(service, errors);
   tables.set(service, typeof table === 'string' ? (parseTable(table) as ServiceTable) : table);
   return service;
 }
@@ -154,7 +159,7 @@ export abstract class RpcService implements Service {
    *   imported.
    */
   get methods(): readonly Method[] {
-    return createMethods(this, validateService(this), errorCodes.get(this.constructor) ?? {});
+    return createMethods(this, validateService(this), errorTypes.get(this.constructor));
   }
 
   /**

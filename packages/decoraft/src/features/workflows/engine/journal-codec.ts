@@ -8,8 +8,9 @@ import {
   DecoraftError,
   getErrorMessageWithoutCode,
 } from '../../../toolkit/base/index.js';
-import type { EndStatus, RunError } from '../../../toolkit/protocol/index.js';
+import { type EndStatus, type RunError, type RunStatus } from '../../../toolkit/protocol/index.js';
 import { toRejection } from '../../../toolkit/state-machine/instances/operation.js';
+import { findTrimmedErrors } from '../../../toolkit/state-machine/machines/trim-output.js';
 import { checkReplySize, encodeStableError } from '../../../toolkit/state-machine/supervision/replies.js';
 import { getSemantics, type Semantics } from '../../../toolkit/state-machine/semantics/versions.js';
 import type { Encoded, Journal, ParentStep, StepOutcome } from './journal.js';
@@ -84,6 +85,17 @@ export class JournalCodec {
     const rejection = code === 'CommandRejected' ? thrown : toRejection(thrown, where);
     return group.codec.decode(encodeStableError(group, this.#semantics, rejection, where)) as RunError;
   }
+}
+
+/**
+ * Trims the data of an error that `run` declares. The journal keeps the error whole, as it keeps the result. So this
+ * also covers the runs that have failed under an earlier release.
+ */
+export function trimRunError<Status extends RunStatus>(instance: object, status: Status): Status {
+  // The table of a workflow has `run` as the command `start`.
+  const declared = findTrimmedErrors(instance, 'start');
+  if (!declared || !('error' in status) || status.error.code !== 'CommandRejected') return status;
+  return { ...status, error: { ...status.error, data: declared.trim(status.error.data) } };
 }
 
 /** Returns an error that the caller of a command receives as `CommandRejected`, with `code` in its `data`. */

@@ -17,7 +17,7 @@ import { hashString } from '../../../toolkit/rows/index.js';
 import { trimCommandOutput } from '../../../toolkit/state-machine/machines/trim-output.js';
 import { findCallOwner } from '../../../toolkit/state-machine/timers/attribution.js';
 import { Execution, type Progress } from './execution.js';
-import { createRejection, JournalCodec } from './journal-codec.js';
+import { createRejection, JournalCodec, trimRunError } from './journal-codec.js';
 import {
   isPending,
   type Journal,
@@ -323,11 +323,12 @@ export class Run {
   #replyToParent(journal: Journal, status: EndStatus): void {
     const { parent } = journal;
     if (!parent) return;
-    // The parent receives the same result as a client. Only the query `status` has the type of that result.
+    // The parent receives the same result and error as a client. Only the query `status` has the type of that result.
     const { machine } = this.change;
     const schema = machine.operations.get(operationId('status'))?.result;
     const declared = schema ? (trimCommandOutput(machine, schema, status) as EndStatus) : status;
-    this.#openMessages(journal).replyToParent(parent, this.codec.toChildOutcome(declared, parent));
+    const outcome = this.codec.toChildOutcome(trimRunError(machine.instance, declared), parent);
+    this.#openMessages(journal).replyToParent(parent, outcome);
   }
 
   #getTimes({ status }: Journal): Pick<EndStatus, 'endedMs' | 'startedMs'> {

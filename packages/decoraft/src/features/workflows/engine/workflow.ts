@@ -34,6 +34,7 @@ import type {
 import { markStateless } from '../../../toolkit/state-machine/modules/machine-classes.js';
 import { Intervention } from './intervention.js';
 import type { Journal } from './journal.js';
+import { trimRunError } from './journal-codec.js';
 import { createRunRecord, Run } from './run.js';
 import type {
   ChildSteps,
@@ -215,7 +216,8 @@ export abstract class Workflow extends StateMachine {
 
   /** Returns the progress or the outcome of the run; `undefined` if it has not started, or has expired. */
   @qry status(): RunStatus<StepResult<ReturnType<this['run']>>> | undefined {
-    return this.$run.journal?.status as RunStatus<never> | undefined;
+    const status = this.$run.journal?.status;
+    return (status && trimRunError(this, status)) as RunStatus<never> | undefined;
   }
 
   /** Returns the arguments of the run, such as the amount that an approver decides on; `undefined` without a run. */

@@ -8,6 +8,7 @@ import {
   hasCode,
 } from '../../base/index.js';
 import {
+  type DeclaredErrors,
   decodeTimestampedProposal,
   type Outcome,
   type Reply,
@@ -256,19 +257,24 @@ export function toErrorOutcome(codec: ValueCodec, thrown: unknown): Outcome & { 
 /** Unwinds a step whose call is not decided yet: see `supervision/user-calls.ts`. */
 export const SUSPENDED = new Error('the call is suspended, and its step will start again');
 
-/** Copies an error with its data, which may refer to state that a rollback is about to change. */
-export function detachError(codec: ValueCodec, thrown: unknown): DecoraftError {
+/**
+ * Copies an error with its data, which may refer to state that a rollback is about to change.
+ *
+ * @param declared Trims the data of a rejection, also of one that the method has passed on from a nested call.
+ */
+export function detachError(codec: ValueCodec, thrown: unknown, declared?: DeclaredErrors): DecoraftError {
   const error = DecoraftError.from(thrown);
-  const bytes = readUserValue(() => encodeData(codec, error.data));
+  const isRejection = error.code === 'CommandRejected';
+  const bytes = readUserValue(() => encodeData(codec, error.data, isRejection ? declared : undefined));
   const data = bytes.length > 0 ? codec.decode(bytes) : undefined;
   return new DecoraftError(error.code, getErrorMessageWithoutCode(error), { cause: error.cause, data });
 }
 
 /** Encodes the data of an error. Data that cannot be encoded is dropped rather than the whole error. */
-function encodeData(codec: ValueCodec, data: unknown): Uint8Array {
+function encodeData(codec: ValueCodec, data: unknown, declared?: DeclaredErrors): Uint8Array {
   if (data === undefined) return NO_BYTES;
   try {
-    return codec.encode(data);
+    return codec.encode(declared ? declared.trim(data) : data);
   } catch {
     return NO_BYTES;
   }

@@ -1,3 +1,4 @@
+import type { DeclaredErrors } from '../../protocol/index.js';
 import type { Running } from '../api/machine.js';
 import type { RegisteredMachine } from '../machines/registration.js';
 import type { OpenTables } from './open-tables.js';
@@ -21,6 +22,8 @@ export interface CommandMethod {
   readonly needsEntity?: boolean;
   /** Decodes the arguments, for the report of a fault. */
   readonly read?: ((args: Uint8Array) => readonly unknown[]) | undefined;
+  /** The declared errors, if the release trims their data. */
+  readonly errors?: DeclaredErrors | undefined;
   readonly observer: CommandObserver | undefined;
   /**
    * Calls the method of `self`. May be called again for the same command.

@@ -15,6 +15,7 @@ import {
   type CallTarget,
   checkArguments,
   createArgumentsEncoder,
+  type DeclaredErrors,
   getShape,
   isUsualValue,
   type Operation,
@@ -29,7 +30,7 @@ import { ABORTED } from '../fields/undo-log.js';
 import type { Instances } from './instances.js';
 import type { CallTable, RegisteredMachine } from '../machines/registration.js';
 import type { CommandMethod, CommandObserver } from './command-method.js';
-import { trimCommandOutput, trimOutput, trimsOutput } from '../machines/trim-output.js';
+import { findTrimmedErrors, trimCommandOutput, trimOutput, trimsOutput } from '../machines/trim-output.js';
 import type { UserCall, UserCalls } from '../supervision/user-calls.js';
 import { reportBug, restoreNames } from '../fields/bugs.js';
 import { findRealm, runInContext } from '../realm/realm.js';
@@ -100,6 +101,7 @@ export class BoundOperation implements CommandMethod, CallTarget {
   readonly own: Operation;
   /** The same operation in the newest class, which may make it internal before the group has upgraded. */
   readonly newest: Operation;
+  readonly errors: DeclaredErrors | undefined;
   readonly #readOptions: Parameters<typeof readCall>[2];
   readonly #method: NamedMethod;
   readonly #codec: ValueCodec;
@@ -130,6 +132,7 @@ export class BoundOperation implements CommandMethod, CallTarget {
     this.liveObserver = liveObserver;
     this.own = machine.operations.get(operation.id) ?? operation;
     this.newest = newest ?? this.own;
+    this.errors = findTrimmedErrors(machine.instance, this.own.name);
     this.dropIfMissing = machine.droppable.includes(this.own.name);
     const leavesCreationToOthers = machine.creators.length > 0 && !machine.creators.includes(this.own.name);
     this.needsEntity = this.dropIfMissing || leavesCreationToOthers;

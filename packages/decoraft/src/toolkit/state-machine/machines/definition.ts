@@ -9,6 +9,7 @@ import {
 } from '../../base/index.js';
 import {
   type Code,
+  type ErrorTypes,
   isPlainObject,
   type OperationTable,
   parseTable,
@@ -60,6 +61,8 @@ export interface MachineFacts {
   readonly code?: Code;
   /** Whether the constructor has parameters. */
   readonly takesArguments?: boolean;
+  /** Only a bundled class has them. See `ClassDescription`. */
+  readonly errors?: ErrorTypes;
   /** The releases that have the class, the oldest first. */
   readonly releases?: readonly Release[];
   /** Whether the last release has all code of the application, including its queries. */

@@ -1,14 +1,23 @@
 /**
- * Removes the undeclared properties from all that leaves a machine: results, events and the values of indexes. The
- * compiler accepts a `User` as an `Omit<User, 'passwordHash'>`, so the type alone would not keep the hash on the node.
+ * Removes the undeclared properties from all that leaves a machine: results, events, the values of indexes and the
+ * data of declared errors. The compiler accepts a `User` as an `Omit<User, 'passwordHash'>`, so the type alone would
+ * not keep the hash on the node.
  *
- * Trimming must be equal on every replica and in every replay, because results and events enter the digest of calls
- * and the state of other machines. So it always uses the types of the running release, and a release with rules
- * before version 3 keeps all properties.
+ * Trimming must be equal on every replica and in every replay, because outputs enter the digest of calls and the
+ * state of other machines. So it always uses the types of the running release. A release with rules before version 3
+ * keeps all properties, and one before version 4 keeps those of errors.
  */
 import { isSimple } from '../../base/index.js';
-import { type DropOptions, dropUndeclared, type Operation, type Schema } from '../../protocol/index.js';
+import {
+  type DeclaredErrors,
+  type DropOptions,
+  dropUndeclared,
+  findDeclaredErrors,
+  type Operation,
+  type Schema,
+} from '../../protocol/index.js';
 import { getRules } from '../realm/realm.js';
+import { findDefinition } from './definition.js';
 import type { RegisteredMachine } from './registration.js';
 
 const PLAIN: DropOptions = { takesNaN: true };
@@ -39,4 +48,9 @@ export function trimEventParameters(
     const parameter = parameters[first + at] ?? rest;
     return parameter ? trimCommandOutput(machine, parameter.schema, value) : value;
   });
+}
+
+/** Returns the errors of a method whose data the release of this instance trims, if any. */
+export function findTrimmedErrors(instance: object, method: string): DeclaredErrors | undefined {
+  return findDeclaredErrors(findDefinition(instance.constructor)?.errors, method);
 }

@@ -297,7 +297,7 @@ export class QueryRunner {
         });
       } catch (thrown) {
         // Copy the error here: live queries must record the reads of its data, and its getters need the limits.
-        throw detachError(codec, thrown);
+        throw detachError(codec, thrown, bound.errors);
       }
     };
     const read = (): Uint8Array =>

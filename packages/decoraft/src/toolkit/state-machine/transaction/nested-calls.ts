@@ -24,10 +24,11 @@ import {
   checkArguments,
   checkEntityKey,
   checkIndexRange,
+  type DeclaredErrors,
   EntityMissing,
   type IndexRange,
-  isNotReady,
   isIndex,
+  isNotReady,
   LIST_KEYS,
   type MachineId,
 } from '../../protocol/index.js';
@@ -206,8 +207,10 @@ export class NestedCalls implements EntityCaller, PartRunner, RuleRunner {
   }
 
   call(target: RefTarget, key: unknown, args: readonly unknown[]): unknown {
-    return this.#guard(() => {
+    let errors: DeclaredErrors | undefined;
+    const run = (): unknown => {
       const bound = this.#group.receivers.findOperation(this.#frame, target);
+      errors = bound.errors;
       const { operation, where } = bound;
       if (isIndex(operation)) refuseCall(`${where} is an index; omit the key`);
       if (operation.id === LIST_KEYS.id) refuseCall(`${target.machine} has no method ${target.method}`);
@@ -222,7 +225,8 @@ export class NestedCalls implements EntityCaller, PartRunner, RuleRunner {
       const unused = [copyArguments()];
       const readArguments = (): readonly unknown[] => unused.pop() ?? copyArguments();
       return this.#request({ action: 'call', bound, key, readArguments }, target);
-    });
+    };
+    return this.#guard(run, () => errors);
   }
 
   exists(machine: string, key: unknown): boolean {
@@ -317,8 +321,12 @@ export class NestedCalls implements EntityCaller, PartRunner, RuleRunner {
     refuseCall(problem);
   }
 
-  /** Runs a nested call within the depth limit. Keeps its error, as a copy that shares nothing with the receiver. */
-  #guard<Result>(work: () => Result): Result {
+  /**
+   * Runs a nested call within the depth limit. Keeps its error, as a copy that shares nothing with the receiver.
+   *
+   * @param getErrors Returns the errors that the called method declares, once `work` has found that method.
+   */
+  #guard<Result>(work: () => Result, getErrors?: () => DeclaredErrors | undefined): Result {
     if (this.#isDoomed) throw this.#failure;
     const { command } = this.#root;
     this.#frame.callCount += 1;
@@ -339,7 +347,7 @@ export class NestedCalls implements EntityCaller, PartRunner, RuleRunner {
       // Mark `Unavailable` as transient, so that a timer or message waits instead of failing.
       if (command && hasCode(reason, 'Unavailable')) command.transientError ??= DecoraftError.from(reason);
       const isKnown = thrown === this.#failure;
-      const error = isKnown ? this.#failure! : detachError(this.#group.codec, thrown);
+      const error = isKnown ? this.#failure! : detachError(this.#group.codec, thrown, getErrors?.());
       if (!this.#isDoomed) this.#failure = error;
       throw error;
     }

@@ -255,7 +255,7 @@ function checkMethod(command: Command, nested: NestedCalls, failure: Failure | u
     updateEntries(command.first);
   } catch (thrown) {
     const reason = nested.findReason(thrown);
-    throw reason === ABORTED ? reason : detachError(command.group.codec, reason);
+    throw reason === ABORTED ? reason : detachError(command.group.codec, reason, command.operation.errors);
   }
 }
 
