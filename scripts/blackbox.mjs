@@ -15,7 +15,7 @@ const root = join(dirname(fileURLToPath(import.meta.url)), '..');
 const { minutes, seed = String(randomInt(2 ** 31)) } = parseOrExit();
 const env = {
   ...process.env,
-  DECORAFT_BLACKBOX_MINUTES: minutes,
+  DECORAFT_TEST_BLACKBOX_MINUTES: minutes,
   DECORAFT_TEST_SEED: seed,
 };
 const command = 'npx vitest run test/rigs/blackbox/blackbox.process.test.ts';

@@ -11,7 +11,7 @@ import { parseArgs } from 'node:util';
 
 const root = join(dirname(fileURLToPath(import.meta.url)), '..');
 const { rounds, seed = String(randomInt(2 ** 31)) } = parseOrExit();
-const env = { ...process.env, DECORAFT_CRASH_ROUNDS: rounds, DECORAFT_TEST_SEED: seed };
+const env = { ...process.env, DECORAFT_TEST_CRASH_ROUNDS: rounds, DECORAFT_TEST_SEED: seed };
 const command = 'npx vitest run test/toolkit/storage/crash.process.test.ts';
 const { status } = spawnSync(command, { cwd: root, env, shell: true, stdio: 'inherit' });
 process.exitCode = status ?? 1;

@@ -25,7 +25,7 @@ const RUN_TIMEOUT_MS = 30 * MINUTE_MS;
 const LONG_RUN_SEEDS = 500;
 const MAX_RANDOM_SEED = 2 ** 40;
 
-if (process.env['DECORAFT_SWARM_WORKER']) startWorker();
+if (process.env['DECORAFT_TEST_SWARM_WORKER']) startWorker();
 else await main(parseOrExit());
 
 /** Runs each seed received from the parent process. Exits when the parent disconnects. */
@@ -112,7 +112,7 @@ async function keepWorkerRunning(state) {
 async function runSeeds(state) {
   const child = fork(fileURLToPath(import.meta.url), [], {
     execArgv: [...process.execArgv, ...NODE_FLAGS],
-    env: { ...process.env, DECORAFT_SWARM_WORKER: '1' },
+    env: { ...process.env, DECORAFT_TEST_SWARM_WORKER: '1' },
   });
   state.children.add(child);
   try {

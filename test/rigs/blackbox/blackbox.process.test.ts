@@ -2,8 +2,8 @@ import { expect, it } from 'vitest';
 import { runBlackBox } from './black-box.js';
 import { SEED } from '../../support/seeds.js';
 
-const MINUTES = Number(process.env['DECORAFT_BLACKBOX_MINUTES'] ?? 0.25);
-const IS_LONG = process.env['DECORAFT_BLACKBOX_MINUTES'] !== undefined;
+const MINUTES = Number(process.env['DECORAFT_TEST_BLACKBOX_MINUTES'] ?? 0.25);
+const IS_LONG = process.env['DECORAFT_TEST_BLACKBOX_MINUTES'] !== undefined;
 const MINUTE_MS = 60_000;
 
 // The seed determines only the plan. The timing of processes varies.
@@ -19,7 +19,7 @@ it(
       isKept: IS_LONG,
     });
     console.log(report.lines.join('\n'));
-    if (process.env['DECORAFT_BLACKBOX_LOG'] !== undefined) console.log(report.output);
+    if (process.env['DECORAFT_TEST_BLACKBOX_LOG'] !== undefined) console.log(report.output);
     if (report.violations.length > 0) {
       throw new Error(
         [`seed ${SEED}:`, ...report.violations, 'What happened:', ...report.faultLog, report.output].join(

@@ -8,7 +8,7 @@ import type { NodeProbe } from './processes/names.js';
 
 const PROGRAM = fileURLToPath(new URL('processes/dist/node.js', import.meta.url));
 /** Maximum characters of output kept for each node. */
-const OUTPUT_SHOWN = process.env['DECORAFT_BLACKBOX_LOG'] === undefined ? 10_000 : 10_000_000;
+const OUTPUT_SHOWN = process.env['DECORAFT_TEST_BLACKBOX_LOG'] === undefined ? 10_000 : 10_000_000;
 const EQUAL_LIMIT_MS = 60_000;
 /** Small, so that a few seconds include snapshots, compaction and followers that need a snapshot. */
 const SETTINGS = {

@@ -8,7 +8,7 @@ import { type CrashPlan, planCrash } from './crash/crash-plan.js';
 import { ProcessCluster } from '../../support/process-cluster.js';
 import { scaled, SEED } from '../../support/seeds.js';
 
-const ROUNDS = Number(process.env['DECORAFT_CRASH_ROUNDS'] ?? scaled(10));
+const ROUNDS = Number(process.env['DECORAFT_TEST_CRASH_ROUNDS'] ?? scaled(10));
 const ROUNDS_PER_CHECK = 5;
 
 const program = [fileURLToPath(new URL('crash/probed-node.mjs', import.meta.url))];

@@ -23,7 +23,7 @@ export async function runNode(machines: Readonly<Record<string, StateMachine>>):
   const { settings, storage, routes } = JSON.parse(moreAsJson) as More;
 
   endWithParent();
-  const logger = stderrLogger(process.env['DECORAFT_BLACKBOX_LOG'] === 'debug' ? 'debug' : 'warn');
+  const logger = stderrLogger(process.env['DECORAFT_TEST_BLACKBOX_LOG'] === 'debug' ? 'debug' : 'warn');
   const server = new RpcServer({ address: peers[id] ?? '', logger });
   const raft = new RaftService({
     id,

@@ -7,8 +7,8 @@ const SEEDS = 400;
 /** About ten election timeouts, each four times as long after split votes: see `drawElectionTimeout`. */
 const TICKS_TO_HEAL = 4 * 120;
 
-/** To run one seed: `DECORAFT_SEED=7`; more seeds: `DECORAFT_TEST_SCALE=20`. */
-const only = process.env['DECORAFT_SEED'];
+/** To run one seed: `DECORAFT_TEST_CHAOS_SEED=7`; more seeds: `DECORAFT_TEST_SCALE=20`. */
+const only = process.env['DECORAFT_TEST_CHAOS_SEED'];
 
 describe('whatever messages are lost, repeated or reordered and whatever is partitioned or crashes', () => {
   test('all facts hold after every step, and progress returns', { tags: 'sampled', timeout: 600_000 }, () => {

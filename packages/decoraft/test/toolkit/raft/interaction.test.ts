@@ -18,9 +18,9 @@ import { readBlocks } from './support/interaction-script.js';
  * The scripts in `interaction/` are ours, in that notation. To run etcd's own, with a checkout of
  * github.com/etcd-io/raft:
  *
- *     DECORAFT_INTERACTION=../raft/testdata npx vitest run packages/decoraft/test/toolkit/raft/interaction.test.ts
+ *     DECORAFT_TEST_INTERACTION=../raft/testdata npx vitest run packages/decoraft/test/toolkit/raft/interaction.test.ts
  */
-const published = process.env['DECORAFT_INTERACTION'];
+const published = process.env['DECORAFT_TEST_INTERACTION'];
 
 const own = new URL('./interaction/', import.meta.url);
 

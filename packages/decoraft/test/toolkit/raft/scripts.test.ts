@@ -4,7 +4,7 @@ import { runScript } from './support/script.js';
 
 const folder = new URL('./scripts/', import.meta.url);
 /** Set this to write the current traces to the scripts, and review the changes in the diff. */
-const isUpdating = process.env['DECORAFT_UPDATE_SCRIPTS'] === '1';
+const isUpdating = process.env['DECORAFT_TEST_UPDATE_SCRIPTS'] === '1';
 
 for (const file of readdirSync(folder).toSorted()) {
   test(file.replace(/\.txt$/, '').replaceAll('_', ' '), () => {
