@@ -92,7 +92,7 @@ it('stores nothing of a file whose meaning is in doubt, and names the line, the 
     ['id,price\n1,"1,25"\n', /a.csv:2: price: "1,25" must be a number.*decimal point/],
     ['id;price\n1;7\n2;1.234\n', /a.csv:3: price: the point in "1.234" may separate thousands.*1.2340/],
     ['id\ttitle\n1\ta\n2\t\\N\n', /a.csv:3: title: \\N may stand for NULL.*format csv.*csv_texts/],
-    ['id\ttitle\n1\t"hush\n2\tb"\n', /a.csv:2: title: the quotes may be text in two rows/],
+    ['id\ttitle\n1\t"hush\n2\tb"\n', /a.csv:2: cell 2 begins with a quote/],
     ['id,title\n1,\\N\n', /a.csv:2: title: \\N may stand for NULL/],
     ['id\ttitle\n1\thush\\nb\\\\c\n', /a.csv:2: title: a backslash may begin an escape.*format csv/],
     ["id,title\n1,a\n2,'=hush\n", /a.csv:3: title: the first apostrophe.*csv_unescaped.*csv_texts/],
@@ -162,8 +162,47 @@ it('keeps or removes an escape as the query says, and keeps backslashes that are
   expect(readTitles()).toEqual(['=1', '\\N']);
 
   workspace.write('a.tsv', 'id\ttitle\n1\tC:\\new\\Songs\n2\t"\\N"\n');
-  await load('a.tsv');
+  await load('a.tsv', '--tsv-quotes=csv');
   expect(readTitles()).toEqual(['C:\\new\\Songs', '\\N']);
+});
+
+it.each(['a.tsv', "--sql=from 'a.tsv'", "--sql=from csv_texts('a.tsv')"])(
+  'refuses a quoted cell of TSV, and accepts both remedies: %s',
+  async (source) => {
+    const { count, read } = await start();
+    const titles = ['12" single', '"Heroes"', '""', '"a ""b"""'];
+    const readTitles = () => titles.map((_, at) => read(String(at))!['title']);
+    workspace.write('a.tsv', `id\ttitle\n${titles.map((title, at) => `${at}\t${title}\n`).join('')}`);
+    expect(await load(source)).toMatch(
+      /^1: .*a.tsv:3: cell 2 begins with a quote.*--tsv-quotes text.*--tsv-quotes csv/,
+    );
+    expect(count()).toBe(0);
+    await load(source, '--tsv-quotes=text');
+    expect(readTitles()).toEqual(titles);
+    await load(source, '--tsv-quotes=csv');
+    expect(readTitles()).toEqual(['12" single', 'Heroes', '', 'a "b"']);
+  },
+);
+
+it('reads TSV whose quotes are text, also if they are unbalanced or in its only column', async () => {
+  const { read } = await start();
+  workspace.write('a.tsv', 'id\ttitle\n1\t"Dawn\n2\tDusk"\n3\t"Noon" live\n4\t\n');
+  expect(await load('a.tsv')).toContain('a.tsv:2: cell 2 begins with a quote');
+  await load('a.tsv', '--tsv-quotes=text');
+  expect(['1', '2', '3', '4'].map((key) => read(key)!['title'])).toEqual([
+    '"Dawn',
+    'Dusk"',
+    '"Noon" live',
+    '',
+  ]);
+
+  workspace.write('a.tsv', 'id\n"a, b"\n');
+  expect(await load('a.tsv')).toContain('a.tsv:2: cell 1 begins with a quote');
+  await load('a.tsv', '--tsv-quotes=text');
+  expect(read('"a, b"')).toBeDefined();
+
+  workspace.write('a.tsv', 'id\ttitle\n1\t"Dawn"\n2\t\\N\n');
+  expect(await load('a.tsv', '--tsv-quotes=text')).toContain('a.tsv:3: title: \\N may stand for NULL');
 });
 
 it('reads all files of a pattern, if they have the same columns', async () => {

@@ -46,9 +46,6 @@ export class DoubtFinder {
   /** The first cell with a backslash, until one shows that backslashes are ordinary characters. */
   #escape: Place | 'literal' | undefined;
   #null: Place | undefined;
-  /** The first cell of TSV whose quotes enclose what looks like a further row. */
-  #joined: Place | undefined;
-  readonly #isTsv: boolean;
   #apostrophe: Place | undefined;
   #repeatedHeader: CsvRow | undefined;
   #last: CsvRow | undefined;
@@ -59,8 +56,7 @@ export class DoubtFinder {
     this.#names = names;
     // A spreadsheet that writes decimal commas chooses another delimiter.
     this.#points = names.map(() => (delimiter === ',' ? 'decimal' : undefined));
-    this.#isTsv = delimiter === '\t';
-    this.#escape = this.#isTsv ? undefined : 'literal';
+    this.#escape = delimiter === '\t' ? undefined : 'literal';
     this.#sums = names.map(() => 0);
     this.#areWhole = names.map(() => true);
   }
@@ -83,7 +79,6 @@ export class DoubtFinder {
   #noteEscapes(cell: string, line: number, at: number, source: string): void {
     const column = this.#names[at]!;
     if (unescapeFormula(cell) !== cell) this.#apostrophe ??= { line, column };
-    if (this.#isTsv && cell.includes('\n') && cell.includes('\t')) this.#joined ??= { line, column };
     if (!cell.includes('\\')) return;
     // Only CSV has quotes, and they make a cell literal.
     const isQuoted = source.includes(`"${cell.replaceAll('"', '""')}"`);
@@ -112,7 +107,6 @@ export class DoubtFinder {
     if (this.#null) yield describe(this.#null, `${COPY_NULL} may stand for NULL, ${exportAgain}`);
     else if (typeof this.#escape === 'object')
       yield describe(this.#escape, `a backslash may begin an escape such as \\n, ${exportAgain}`);
-    if (this.#joined) yield describe(this.#joined, `the quotes may be text in two rows, ${exportAgain}`);
     if (!this.#apostrophe) return;
     const problem = 'the first apostrophe may only keep a spreadsheet from running a formula';
     yield describe(this.#apostrophe, `${problem}; to remove it, select from csv_unescaped(${file})`);

@@ -1,6 +1,7 @@
 /**
  * The reader of every CSV file. DuckDB parses it with fixed options, because its guesses lose rows without an error:
- * it may take an apostrophe for a quote, or `#` for a comment. Only the delimiter varies, and the header shows it.
+ * it may take an apostrophe for a quote, or `#` for a comment. The header shows the delimiter. Only the user
+ * can say whether the quotes of TSV are text.
  */
 import type * as DuckDb from '@duckdb/node-api';
 import { getErrorMessage } from 'decoraft/internal/base';
@@ -16,7 +17,7 @@ import { quotePath } from './sql-types.js';
  * A line of spaces has too few cells, and only `ignore_errors` lets DuckDB pass it. That also skips each broken row,
  * so {@link readRows} compares the rows with the lines of the file.
  */
-const OPTIONS = `auto_detect = false, header = false, skip = 0, quote = '"', escape = '"', comment = '', nullstr = '',
+const OPTIONS = `auto_detect = false, header = false, skip = 0, comment = '', nullstr = '',
   allow_quoted_nulls = false, strict_mode = true, null_padding = false, ignore_errors = true, encoding = 'utf-8',
   compression = 'none', max_line_size = 2000000, hive_partitioning = false`;
 
@@ -24,6 +25,8 @@ const DELIMITERS = [',', ';', '\t', '|'];
 const QUOTED_CELL = /(?<=^|[,;\t|]) *"[^"]*(?:""[^"]*)*"/g;
 /** The characters that a parser may remove from a line. */
 const SYNTAX = /[\s",;|]+/g;
+/** DuckDB also recognizes an opening quote after a space. */
+const OPENING_QUOTE = /^ *"/;
 const QUOTE_ADVICE =
   'put a cell with a delimiter, a quote or a line break in quotes, and double the quotes within it';
 
@@ -33,8 +36,20 @@ export interface CsvFile {
   readonly label: string;
 }
 
+/** The meanings of a quote at the start of a cell of TSV: a character of the value, or the quoting of CSV. */
+export const TSV_QUOTES = ['text', 'csv'] as const;
+export type TsvQuotes = (typeof TSV_QUOTES)[number];
+
+interface CsvContext {
+  readonly connection: DuckDb.DuckDBConnection;
+  readonly signal: AbortSignal;
+  readonly tsvQuotes: TsvQuotes | undefined;
+}
+
 interface Dialect {
   readonly delimiter: string;
+  /** Empty if quotes are ordinary characters. */
+  readonly quote: '"' | '';
   readonly columnCount: number;
 }
 
@@ -52,14 +67,15 @@ interface FilledLine extends Line {
  * Writes the rows of a file to `target` as JSON Lines, each in the line in which the file has it. All values are
  * texts or null. Empty rows are left out, and so are empty columns without a name.
  *
- * @throws Error that names the line, if the file is not valid CSV.
+ * @throws Error that names the line, if the file is not valid CSV, or has ambiguous quotes.
  */
 export async function convertCsv(
-  { connection, signal }: { readonly connection: DuckDb.DuckDBConnection; readonly signal: AbortSignal },
+  { connection, signal, tsvQuotes }: CsvContext,
   file: CsvFile,
   target: string,
 ): Promise<Header> {
-  const dialect = await readDialect(file);
+  const dialect = await readDialect(file, tsvQuotes);
+  if (dialect.delimiter === '\t' && !tsvQuotes) await assertNoQuotedCell(file, signal);
   const batches = readRows(connection, file, dialect);
   const [head] = (await batches.next()).value!;
   const titles = head!.cells.map((cell) => unescapeFormula(cell ?? ''));
@@ -69,7 +85,9 @@ export async function convertCsv(
   const doubts = new DoubtFinder(file.label, names, dialect.delimiter);
   let writtenLine = 1;
   function toLine(row: ParsedRow): string {
-    const cells = row.cells.map((cell, at) => (isPadded[at] ? removePadding(cell, row, file) : cell));
+    const cells = row.cells.map((cell, at) =>
+      isPadded[at] ? removePadding(cell, row, file, dialect) : cell,
+    );
     doubts.note({ line: row.line, cells }, row.source);
     const entries = cells.map((cell, at) => [names[at]!, cell] as const);
     const kept = entries.filter(([, cell], at) => (isUsed[at] ||= !isBlank(cell)));
@@ -95,17 +113,37 @@ export async function convertCsv(
 }
 
 /** Takes the delimiter that the header has most often. */
-async function readDialect(file: CsvFile): Promise<Dialect> {
+async function readDialect(file: CsvFile, tsvQuotes: TsvQuotes | undefined): Promise<Dialect> {
+  // The header of a single column has no delimiter, and the first one in this list wins.
+  const delimiters = /\.tsv$/i.test(file.path) ? ['\t', ...DELIMITERS] : DELIMITERS;
   for await (const [first] of readFilledLines(file)) {
     const { text } = first!;
-    const dialects = DELIMITERS.map((delimiter) => ({ delimiter, columnCount: countCells(text, delimiter) }));
-    return dialects.reduce((best, other) => (other.columnCount > best.columnCount ? other : best));
+    const count = (delimiter: string): number => countCells(text, { delimiter, quote: '"' });
+    const delimiter = delimiters.reduce((best, other) => (count(other) > count(best) ? other : best));
+    const quote = delimiter === '\t' && tsvQuotes !== 'csv' ? '' : '"';
+    return { delimiter, quote, columnCount: countCells(text, { delimiter, quote }) };
   }
   throw new Error(`${file.label} is empty; export it again, with the names of the columns in its first line`);
 }
 
-const countCells = (line: string, delimiter: string): number =>
-  line.replaceAll(QUOTED_CELL, '').split(delimiter).length;
+const countCells = (line: string, { delimiter, quote }: Pick<Dialect, 'delimiter' | 'quote'>): number =>
+  (quote ? line.replaceAll(QUOTED_CELL, '') : line).split(delimiter).length;
+
+/** Spreadsheets quote the cells of TSV as those of CSV. Databases and the registered format of TSV do not. */
+async function assertNoQuotedCell({ label, path }: CsvFile, signal: AbortSignal): Promise<void> {
+  for await (const lines of readLines(path)) {
+    signal.throwIfAborted();
+    for (const { number, text } of lines.filter((line) => line.text.includes('"')).flatMap(splitLine)) {
+      const at = text.split('\t').findIndex((cell) => OPENING_QUOTE.test(cell));
+      if (at < 0) continue;
+      throw new Error(
+        `${label}:${number}: cell ${at + 1} begins with a quote, which is ambiguous in TSV; add --tsv-quotes text ` +
+          'to keep such quotes, as for the text format of a database, or --tsv-quotes csv to read them as the ' +
+          'quoting of CSV, as for the file of a spreadsheet',
+      );
+    }
+  }
+}
 
 const isBlank = (cell: string | null): boolean => cell === null || cell.trim() === '';
 
@@ -154,10 +192,11 @@ async function* readRows(
 async function* parse(
   connection: DuckDb.DuckDBConnection,
   { label, path }: CsvFile,
-  { columnCount, delimiter }: Dialect,
+  { columnCount, delimiter, quote }: Dialect,
 ): AsyncGenerator<readonly CsvRow['cells'][]> {
   const columns = Array.from({ length: columnCount }, (_, at) => `c${at}: 'VARCHAR'`);
-  const rows = `read_csv(${quotePath(path)}, ${OPTIONS}, delim = '${delimiter}', columns = {${columns.join()}})`;
+  const syntax = `delim = '${delimiter}', quote = '${quote}', escape = '${quote}'`;
+  const rows = `read_csv(${quotePath(path)}, ${OPTIONS}, ${syntax}, columns = {${columns.join()}})`;
   // A table may exceed the memory, and all errors occur before its first row is read.
   await connection.run(`CREATE OR REPLACE TABLE _csv AS FROM ${rows}`).catch((cause: unknown) => {
     if (!getErrorMessage(cause).includes('invalid state')) throw cause;
@@ -182,17 +221,20 @@ async function* readFilledLines({ path }: CsvFile): AsyncGenerator<readonly Fill
 }
 
 /** Spreadsheets on a Mac may end their lines with a carriage return alone. */
+function splitLine(line: Line): readonly Line[] {
+  return line.text.split('\r').map((text, at) => ({ number: line.number + at, text }));
+}
+
 function splitFilled(line: Line): readonly FilledLine[] {
-  return line.text
-    .split('\r')
-    .map((text, at) => ({ number: line.number + at, text, content: text.replaceAll(SYNTAX, '') }))
+  return splitLine(line)
+    .map(({ number, text }) => ({ number, text, content: text.replaceAll(SYNTAX, '') }))
     .filter(({ content }) => content !== '');
 }
 
 /** Does not quote the row, which may have a secret. */
 function createRowError(
   { label }: CsvFile,
-  { columnCount, delimiter }: Dialect,
+  { columnCount, delimiter, quote }: Dialect,
   { number, text }: Line,
   head: CsvRow | undefined,
 ): Error {
@@ -201,21 +243,28 @@ function createRowError(
     return new Error(
       `${problem}, because a quote in the header does not end in its line; rename that column`,
     );
-  const cellCount = countCells(text, delimiter);
-  if (cellCount === columnCount || text.replaceAll(QUOTED_CELL, '').includes('"'))
+  const cellCount = countCells(text, { delimiter, quote });
+  const advice = quote ? QUOTE_ADVICE : `${QUOTE_ADVICE}, with --tsv-quotes csv`;
+  if (cellCount === columnCount || (quote && text.replaceAll(QUOTED_CELL, '').includes(quote)))
     return new Error(
-      `${problem}, because the row has a stray quote, lacks some of its ${formatCount(columnCount, 'cell')}, or exceeds 2 MB; ${QUOTE_ADVICE}`,
+      `${problem}, because the row has a stray quote, lacks some of its ${formatCount(columnCount, 'cell')}, or exceeds 2 MB; ${advice}`,
     );
   const names = head.cells.map((cell) => cell ?? '');
   return new Error(
     `${problem}, because the row has ${formatCount(cellCount, 'cell')}, and the header in line ${head.line} has ${columnCount}; ` +
-      `give each row all its cells, or ${QUOTE_ADVICE}. ${describeHeader({ names, isFirstLine: true })}`,
+      `give each row all its cells, or ${advice}. ${describeHeader({ names, isFirstLine: true })}`,
   );
 }
 
 /** Spaces around a name in the header show that the cells of its column have such spaces too. */
-function removePadding(cell: string | null, { line, source }: ParsedRow, { label }: CsvFile): string | null {
+function removePadding(
+  cell: string | null,
+  { line, source }: ParsedRow,
+  { label }: CsvFile,
+  { quote }: Dialect,
+): string | null {
   if (cell === null || cell === '' || /[\r\n]/.test(cell)) return cell;
+  if (!quote) return cell.trim() || null;
   if (source.includes(`"${cell.replaceAll('"', '""')}"`)) return cell;
   // DuckDB only recognizes an opening quote after one space.
   if (/^\s+"/.test(cell)) throw new Error(`${label}:${line}: several spaces precede a quote; remove them`);

@@ -7,7 +7,7 @@ import { mkdtemp } from 'node:fs/promises';
 import { basename, join, relative } from 'pathe';
 import { UsageError } from '../command.js';
 import { ESCAPED_FORMULA } from './csv-cells.js';
-import { convertCsv } from './csv-reader.js';
+import { convertCsv, type TsvQuotes } from './csv-reader.js';
 import { listInexactNumbers, parseExactJson } from './foreign-values.js';
 import { describeHeader, type Header } from './header.js';
 import { quote, quotePath, quoteText } from './sql-types.js';
@@ -43,6 +43,7 @@ export interface Scratch {
   /** The folder at which relative paths begin. */
   readonly cwd: string;
   readonly signal: AbortSignal;
+  readonly tsvQuotes: TsvQuotes | undefined;
 }
 
 /** Returns a query whose column `json` has each row as the file spells it. */

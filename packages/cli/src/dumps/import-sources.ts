@@ -14,10 +14,10 @@ import {
   type Source,
 } from './import-file.js';
 import { createGroupTableSource, createLeftOutSource, isGroupTable, isLeftOut } from './import-tables.js';
-import { convertFile, runSelect } from './select.js';
+import { convertFile, type ReaderFlags, runSelect } from './select.js';
 import { resolveArgument } from '../paths.js';
 
-export interface SourcesFlags {
+export interface SourcesFlags extends ReaderFlags {
   readonly sql?: string;
   readonly into?: string;
   readonly key?: string;

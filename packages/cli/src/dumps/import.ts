@@ -19,6 +19,7 @@ import { type CliCommand, EXIT, type ExitCode, parseText } from '../command.js';
 import { CREDENTIALS_HELP } from '../credentials.js';
 import { APP_HELP, loadApp } from '../history/app.js';
 import { type Invocation, withHistory } from '../history/history-command.js';
+import { TSV_QUOTES } from './csv-reader.js';
 import type { Source } from './import-file.js';
 import { listSources, type SourcesFlags } from './import-sources.js';
 import { Importer, type ImporterFlags } from './importer.js';
@@ -59,6 +60,12 @@ export const importCommand: CliCommand<ImportFlags> = {
       )
       .option('--key <column>', 'The column with the key of the entity. Default: _key.', parseText)
       .option('--group <name>', 'The group of the machine. Default: the column _group, or main.', parseText)
+      .addOption(
+        new Option(
+          '--tsv-quotes <meaning>',
+          'Needed if a cell of TSV begins with a quote: text keeps the quotes, and csv reads them as in CSV.',
+        ).choices(TSV_QUOTES),
+      )
       .addOption(
         new Option(
           '--overwrite',

@@ -3,7 +3,7 @@ import type * as DuckDb from '@duckdb/node-api';
 import { appendFile } from 'node:fs/promises';
 import { join } from 'pathe';
 import type { Invocation } from '../history/history-command.js';
-import { convertCsv, type CsvFile } from './csv-reader.js';
+import { convertCsv, type CsvFile, type TsvQuotes } from './csv-reader.js';
 import { withConnection } from './duckdb.js';
 import {
   type AmbiguousFile,
@@ -21,9 +21,13 @@ import { resolveArgument } from '../paths.js';
 /** A temporary file. An import reads its rows twice, and they must not differ. */
 const ROWS_FILE = 'rows.jsonl';
 
+export interface ReaderFlags {
+  readonly tsvQuotes?: TsvQuotes;
+}
+
 /** Also returns the paths of the files that DuckDB has opened for the query. */
 export function runSelect(
-  invocation: Invocation<object>,
+  invocation: Invocation<ReaderFlags>,
   query: string,
 ): Promise<{ file: ImportFile; opened: readonly string[] }> {
   return withScratch(invocation, async (scratch) => {
@@ -54,7 +58,7 @@ export function runSelect(
 
 /** No value of CSV or JSON passes through a type of SQL. */
 export function convertFile(
-  invocation: Invocation<object>,
+  invocation: Invocation<ReaderFlags>,
   file: CsvFile,
   format: 'csv' | 'json' | 'parquet',
 ): Promise<ImportFile> {
@@ -84,14 +88,14 @@ export function convertFile(
 }
 
 async function withScratch<Result>(
-  invocation: Invocation<object>,
+  invocation: Invocation<ReaderFlags>,
   work: (scratch: Scratch) => Promise<Result>,
 ): Promise<Result> {
-  const { createTemporaryDirectory, signal, terminal } = invocation;
+  const { createTemporaryDirectory, options, signal, terminal } = invocation;
   const folder = await createTemporaryDirectory();
   return withConnection(invocation, { path: join(folder, 'import.duckdb') }, async (connection, library) => {
     await connection.run(`SET file_search_path = ${quoteText(terminal.cwd)}; ${EXACT_READERS}`);
-    return work({ connection, library, folder, cwd: terminal.cwd, signal });
+    return work({ connection, library, folder, cwd: terminal.cwd, signal, tsvQuotes: options.tsvQuotes });
   });
 }
 
