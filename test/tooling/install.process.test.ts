@@ -98,3 +98,19 @@ it.each([
     expect(await runProgram(sources, `cd .. && ${exec}`, env)).toBe('3 books, 1 loan\n');
   },
 );
+
+it(
+  'the React starter installs, passes its tests and builds with pnpm',
+  { tags: 'long', timeout: 600_000 },
+  async () => {
+    const { folder, env } = await prepare('pnpm@12');
+    const commands = findCommands('pnpm init').replace('decoraft init', 'decoraft init --react');
+    await runAsUser(commands.replace(DOCUMENTED_TARBALL, await pack(folder)), folder, env);
+    const output = await runAsUser(
+      'pnpm test && pnpm run release && pnpm run build',
+      join(folder, 'my-app'),
+      env,
+    );
+    expect(output).toContain('dist/public/index.html');
+  },
+);

@@ -129,7 +129,9 @@ async function run(
   }
   writeMissing(deployment, directory, terminal);
   // The machines of the React starter import Decoraft's login. If that is not installed yet, Vite generates them.
-  if (isInstalled || !isReact) {
+  // Under pnpm, the link to the login only exists after the next installation.
+  const hasLogin = isInstalled && manager !== 'pnpm';
+  if (hasLogin || !isReact) {
     const result = generate({ cwd: directory, lockPath: findLockPath(directory) });
     if (write(result, terminal) !== EXIT.done) return EXIT.failed;
   }

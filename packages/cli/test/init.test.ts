@@ -103,6 +103,14 @@ describe('decoraft init', () => {
     ]);
   });
 
+  test('writes the React starter for pnpm, although its links are not installed yet', async () => {
+    const manifest = JSON.stringify({ dependencies: { decoraft: 'file:decoraft.tgz' } });
+    const workspace = new Workspace({ 'package.json': manifest, 'pnpm-lock.yaml': '' });
+    const { code, errors, output } = await workspace.run('init', '--react');
+    expect({ code, errors }).toEqual({ code: 0, errors: '' });
+    expect(output).toMatch(/Next:\n {2}pnpm install {2}/);
+  });
+
   test('starts no pnpm workspace inside another', async () => {
     const manifest = JSON.stringify({ dependencies: { decoraft: 'file:decoraft.tgz' } });
     const workspace = new Workspace({ 'app/package.json': manifest, 'pnpm-lock.yaml': '' });
