@@ -114,7 +114,7 @@ it('the React starter compiles, passes its tests, and admits only the holder of 
   expect(await readAsVisitor()).toMatchObject({ items: [{ title: 'Own' }] });
 
   expect((await eve('organization/create', { name: 'x'.repeat(5_000), slug: 'x' })).status).toBe(413);
-  expect((await eve('get-session', undefined, { 'user-agent': 'x'.repeat(9_000) })).status).toBe(431);
+  expect((await eve('get-session', undefined, { 'user-agent': 'x'.repeat(17_000) })).status).toBe(431);
   const longName = { name: 'x'.repeat(1_000), email: 'long@example.org', password: 'long enough' };
   expect((await eve('sign-up/email', longName)).status).toBe(400);
   const admin = { ...longName, name: 'Admin', role: 'admin' };

@@ -5,13 +5,14 @@ import { createAuthMiddleware } from 'better-auth/api';
 import { DecoraftError, type Interceptor } from 'decoraft/client';
 import { decodeJwt } from 'jose';
 import { once } from 'node:events';
-import { get } from 'node:http';
+import { get, type IncomingMessage } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import { json } from 'node:stream/consumers';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { FaultyLinks } from '../support/faulty-links.js';
 import { VirtualCluster } from '../support/virtual-cluster.js';
 import { SecureCluster } from '../toolkit/rpc/security/secure-cluster.js';
-import { createAuth, createAuthMachines, signUp } from './support.js';
+import { createAuth, createAuthMachines, getCredentials, signUp } from './support.js';
 
 const cluster = new SecureCluster();
 const { secret } = cluster;
@@ -147,6 +148,63 @@ it('responds to a request that offers HTTP/2', async () => {
   const headers = { connection: 'upgrade', upgrade: 'h2c' };
   const [response] = await once(get(`http://${host}/api/auth/get-session`, { headers }), 'response');
   expect(response.resume().statusCode).toBe(401);
+});
+
+describe('the headers of a request', () => {
+  it('give each caller its own rate limit, behind proxies that add ports', async () => {
+    const { auth: unlimited } = await serve();
+    await signUp(unlimited, 'radia');
+    const auth = betterAuth({ ...unlimited.options, rateLimit: { enabled: true } });
+    const { host } = await serve({ auth, trustedProxies: ['127.0.0.1', '10.0.0.0/8'] });
+    const logIn = async (forwardedFor: string): Promise<number> => {
+      const headers = {
+        origin: 'http://127.0.0.1',
+        'content-type': 'application/json',
+        'x-forwarded-for': forwardedFor,
+      };
+      const body = JSON.stringify(getCredentials('radia'));
+      return (await fetch(`http://${host}/api/auth/sign-in/email`, { method: 'POST', headers, body })).status;
+    };
+    for (const at of [1, 2, 3, 4])
+      for (const caller of [
+        `203.0.113.${at}:5000`,
+        `[2001:db8:${at}::1]:5000`,
+        `192.0.2.${at}:5000, 10.0.0.9:443`,
+      ])
+        expect([caller, await logIn(caller)]).toEqual([caller, 200]);
+    // Neither another port nor a forged start of the list makes a new caller.
+    const statuses: number[] = [];
+    for (const at of [1, 2, 3, 4]) statuses.push(await logIn(`192.0.2.10${at}, 198.51.100.1:500${at}`));
+    expect(statuses).toEqual([200, 200, 200, 429]);
+  });
+
+  it.each(['/api/orders', '/api/auth/own', '/page'])("reach the user's route %s unchanged", async (path) => {
+    const { host } = await serve({
+      trustedProxies: ['127.0.0.1'],
+      routes: ({ headers, hostname, ip }, response) => response.json({ headers, hostname, ip }),
+    });
+    const headers = {
+      host: 'blue.example.org',
+      'x-forwarded-for': '192.0.2.1, 203.0.113.1:5000',
+      'x-forwarded-proto': 'https',
+    };
+    const [response] = await once(get(`http://${host}${path}`, { headers }), 'response');
+    expect(await json(response as IncomingMessage)).toMatchObject({
+      headers,
+      hostname: 'blue.example.org',
+      ip: '203.0.113.1',
+    });
+  });
+
+  it('may be as large as Node.js allows', async () => {
+    const { auth, send } = await serve();
+    const { headers } = await signUp(auth, 'frances');
+    const sendCookie = async (length: number): Promise<number> => {
+      const cookie = `${headers.get('cookie')}; other=${'x'.repeat(length)}`;
+      return (await send('/api/login', new Headers({ cookie }))).status;
+    };
+    expect([await sendCookie(14_000), await sendCookie(17_000)]).toEqual([200, 431]);
+  });
 });
 
 describe('the routes of Better Auth', () => {

@@ -6,6 +6,7 @@
 import { isAPIError } from 'better-auth/api';
 import { fromNodeHeaders, toNodeHandler } from 'better-auth/node';
 import { DecoraftError } from 'decoraft/client';
+import { VisitorAddresses } from 'decoraft/generated/server';
 import express, { type NextFunction, type Request, type RequestHandler, type Response } from 'express';
 import { once } from 'node:events';
 import { createServer, type IncomingMessage, type Server } from 'node:http';
@@ -48,7 +49,7 @@ export async function startWebServer<Found extends Login>(options: WebServerOpti
   await checkWebServerOptions(options);
   const { node, port, routes, trustedProxies = [] } = options;
   const app = express();
-  app.set('trust proxy', trustedProxies);
+  trustProxies(app, trustedProxies);
   app.use('/api', createLoginApi(options), handleOutage);
   // Lets a proxy avoid a node that is cut off from the others.
   app.get('/readyz', async (_request, response) => {
@@ -59,10 +60,7 @@ export async function startWebServer<Found extends Login>(options: WebServerOpti
   app.use(handleError);
 
   // A proxy reuses an idle connection for up to ten minutes. Keep it open longer, or such a request may fail.
-  const server = createServer(
-    { keepAliveTimeout: 620_000, maxHeaderSize: 8_192, shouldUpgradeCallback },
-    app,
-  );
+  const server = createServer({ keepAliveTimeout: 620_000, shouldUpgradeCallback }, app);
   // Leave file descriptors for the node, which runs in the same process.
   server.maxConnections = 20_000;
   server.on('upgrade', (request, socket, head) => node.server.upgrade(request, socket, head));
@@ -75,21 +73,35 @@ export async function startWebServer<Found extends Login>(options: WebServerOpti
   return server;
 }
 
+/** Replaces `request.ip` of Express, which takes an entry with a port for an address, and never for a proxy. */
+function trustProxies(app: express.Express, trustedProxies: readonly string[]): void {
+  app.set('trust proxy', trustedProxies);
+  const addresses = new VisitorAddresses(trustedProxies);
+  Object.defineProperty(app.request, 'ip', {
+    configurable: true,
+    get(this: Request): string {
+      const { remoteAddress = '' } = this.socket;
+      return addresses.findHost({ remoteAddress, forwardedFor: this.get('x-forwarded-for') });
+    },
+  });
+}
+
 function createLoginApi<Found extends Login>(options: WebServerOptions<Found>): express.Router {
   const { auth, userRoutes = [], visitorRoutes = [] } = options;
   const api = express.Router();
   const { host, protocol } = getBaseUrl(auth.options);
   // Better Auth takes the caller's address and the route from these headers, so no caller may choose them.
-  api.use((request, _response, next) => {
+  // Only the routes of the login use this function: the user's routes below `/api` need the original headers.
+  const replaceHeaders: RequestHandler = (request, _response, next) => {
     const trusted = { host, 'x-forwarded-proto': protocol.slice(0, -1), 'x-forwarded-for': request.ip };
     Object.assign(request.headers, trusted);
     next();
-  });
+  };
 
   // Better Auth would read a body of any size, and store a name of any length.
   const readBody = express.text({ type: () => true, limit: '4kb' });
   const open = (paths: string[], handle: RequestHandler): void => {
-    api.get(paths, handle).post(paths, readBody, handle);
+    api.get(paths, replaceHeaders, handle).post(paths, replaceHeaders, readBody, handle);
   };
   const handleAuth = toNodeHandler(auth);
   // Each visitor route has its own queue, so a flood of sign-ups does not delay the logins.
@@ -111,7 +123,9 @@ function createLoginApi<Found extends Login>(options: WebServerOptions<Found>): 
     if (token) response.type('text').send(token);
     else response.sendStatus(401);
   }
-  return api.post('/login', queueByUser(auth, sendLogin)).post('/token', queueByUser(auth, sendToken));
+  return api
+    .post('/login', replaceHeaders, queueByUser(auth, sendLogin))
+    .post('/token', replaceHeaders, queueByUser(auth, sendToken));
 }
 
 const toPaths = (routes: readonly string[]): string[] => routes.map((route) => `/auth/${route}`);

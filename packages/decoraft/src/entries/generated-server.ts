@@ -11,5 +11,7 @@ export { Application, defineOperations } from '../toolkit/state-machine/index.js
 export { dependOnKey, invalidateKey } from '../toolkit/state-machine/index.js';
 // For the rate limit of the built-in collections, which tells callers apart as a node does its visitors.
 export { getNetwork } from '../toolkit/rpc/visitors/network.js';
+// For the web server of the login, which reads the header of a proxy as a node does.
+export { VisitorAddresses } from '../toolkit/rpc/visitors/address.js';
 // For the login, whose logouts each node must follow.
 export { withRevocations } from '../toolkit/server/group/revocation-lists.js';

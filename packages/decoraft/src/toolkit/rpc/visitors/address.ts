@@ -40,7 +40,12 @@ export class VisitorAddresses {
   }
 
   /** Returns an IPv4 address or an IPv6 network. A transport without IP addresses has other names for its hosts. */
-  find({ forwardedFor = '', remoteAddress }: Sender): string {
+  find(sender: Sender): string {
+    return getNetwork(this.findHost(sender));
+  }
+
+  /** Returns the whole address of the caller, without a port. */
+  findHost({ forwardedFor = '', remoteAddress }: Sender): string {
     const reported = forwardedFor.split(',');
     let host = getHost(remoteAddress);
     while (this.#isTrusted(host)) {
@@ -48,7 +53,7 @@ export class VisitorAddresses {
       if (!isIP(caller)) break;
       host = caller;
     }
-    return getNetwork(host);
+    return host;
   }
 
   #isTrusted(host: string): boolean {
