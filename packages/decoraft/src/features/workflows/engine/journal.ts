@@ -183,6 +183,10 @@ export function isPending(step: Step): boolean {
   return step.endedMs === undefined && !step.isDiscarded;
 }
 
+export function hasBlockedStep({ steps }: Journal): boolean {
+  return steps.some((step) => step.block !== undefined && isPending(step));
+}
+
 /** Returns the call that the leader should make now for a step, if any. */
 export function findReadyCall(step: Step): ServiceCall | undefined {
   return isPending(step) && step.dueMs === undefined && !step.block ? step.call : undefined;

@@ -19,6 +19,7 @@ import { findCallOwner } from '../../../toolkit/state-machine/timers/attribution
 import { Execution, type Progress } from './execution.js';
 import { createRejection, JournalCodec, trimRunError } from './journal-codec.js';
 import {
+  hasBlockedStep,
   isPending,
   type Journal,
   type Pause,
@@ -101,9 +102,17 @@ export class Run {
     if (step === undefined) this.record.isAdvancing = false;
     const journal = this.#findOpenJournal();
     if (journal?.uuid !== uuid) return;
+    const wasBlocked = journal.pause !== undefined && hasBlockedStep(journal);
     const pause = recordReply({ change: this.change, codec: this.codec, journal }, step, reply);
     if (pause) this.pause(journal, pause);
+    else if (wasBlocked && this.#mayResume(journal)) this.resume(journal);
     else this.#requestAdvance(journal);
+  }
+
+  /** Whether a late outcome has ended the last step for which the run has paused. */
+  #mayResume(journal: Journal): boolean {
+    const { resumesAfterLateOutcome } = this.change.command.semantics.workflows;
+    return resumesAfterLateOutcome && !journal.pause?.isByOperator && !hasBlockedStep(journal);
   }
 
   /** Handles the timer: continues a run, and removes any other entity whose retention has ended. */

@@ -46,9 +46,10 @@ export interface WaitOptions {
 /** Options of the calls of a service. */
 export interface ServiceStepOptions {
   /**
-   * The time limit of the first attempt; 30,000 by default. The service's `context.signal` aborts after it, and a later
-   * result is dropped. Each further attempt also receives the time that the step has spent so far, up to an hour, so
-   * that a slow method can finish. With `maxAttempts`, the limit does not grow.
+   * The time limit of the first attempt; 30,000 by default. The service's `context.signal` aborts after it, and the
+   * step is retried. If the aborted attempt still returns a result, that completes the step. Each further attempt also
+   * receives the time that the step has spent so far, up to an hour, so that a slow method can finish. With
+   * `maxAttempts`, the limit does not grow.
    */
   readonly timeoutMs?: number;
   /** The longest pause after the first failed attempt. It doubles with each further one. 200 by default. */

@@ -15,7 +15,7 @@ const MAX_EXTRA_MS = 3_600_000;
 /**
  * Returns the time limit of the next attempt of a step that began at the log time `startedMs`.
  *
- * With a fixed limit, a method that needs more time would be repeated forever. So each attempt also receives the time
+ * With a fixed limit, a method that needs more time, and obeys its signal, would be repeated forever. So each attempt also receives the time
  * that the step has spent so far, which doubles the limit after each timeout. With `maxAttempts`, the step ends anyway.
  */
 export function getTimeLimitMs({ maxAttempts, readyMs, timeoutMs }: ServiceCall, startedMs: number): number {
@@ -26,11 +26,14 @@ export function getTimeLimitMs({ maxAttempts, readyMs, timeoutMs }: ServiceCall,
 /**
  * Returns the service's result, or an error that the step throws.
  *
+ * @param onLateSuccess Receives a valid result that arrives after the abort of the attempt. A late error is dropped,
+ *   because the abort may have caused it.
  * @throws HopelessStep If no attempt can succeed. Any other error needs another attempt.
  */
 export async function attemptServiceCall(
   server: LocalServices,
-  call: Parameters<LocalServices['callLocally']>[0],
+  call: Omit<Parameters<LocalServices['callLocally']>[0], 'onLateResult'>,
+  onLateSuccess: (reply: StepReply) => void,
 ): Promise<StepReply> {
   const method = server.findUnaryMethod(call.service, call.method);
   if (!method)
@@ -38,9 +41,18 @@ export async function attemptServiceCall(
       'refused',
       'the leader has no such service or method; correct the name, or add it to the option services of all nodes',
     );
+  const onLateResult = (late: Uint8Array): void => {
+    try {
+      checkResult(method, late);
+    } catch {
+      // The step stays open, and an attempt that responds in time reports the wrong type.
+      return;
+    }
+    onLateSuccess({ kind: 'value', data: late });
+  };
   let data: Uint8Array;
   try {
-    data = await server.callLocally(call);
+    data = await server.callLocally({ ...call, onLateResult });
   } catch (thrown) {
     return toErrorReply(thrown);
   }

@@ -8,7 +8,8 @@
  * 1. It finds a step that is ready, and calls the service on this node.
  * 2. It appends the outcome to the log, as a `service-reply` entry.
  * 3. Every replica applies that entry, which records the outcome. After a failed attempt, the run sets a
- *    backoff, and the step becomes ready again later.
+ *    backoff, and the step becomes ready again later. An attempt that has timed out may still succeed. Its result
+ *    is then logged too, and the first result in the log completes the step.
  *
  * Nothing in this folder is stored. A new leader finds every step without a logged outcome, and calls its service again
  * with the same idempotency key. That is why a service step runs at least once, and not exactly once.

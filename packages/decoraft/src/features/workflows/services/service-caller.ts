@@ -81,8 +81,10 @@ export class ServiceCaller {
   readonly #stopped = new AbortController();
   readonly #pacer: ReplyPacer;
   readonly #slotsByService = new Map<string, CallSlots>();
-  /** The `stepId` of each attempt whose outcome has not been applied yet. */
-  readonly #inFlight = new Set<string>();
+  /** By `stepId`: aborts the attempt whose outcome has not been applied yet. */
+  readonly #inFlight = new Map<string, AbortController>();
+  /** The `stepId` of each step that has succeeded after a timeout, until that result has been applied. */
+  readonly #lateSuccesses = new Set<string>();
   /** For each workflow, the IDs of the runs to visit in the next dispatch. A scan follows the order of this map. */
   readonly #changedRuns = new Map<MachineId, Set<string>>();
   /** The paused workflows for which work has been left. The end of such a pause causes a scan. */
@@ -130,6 +132,7 @@ export class ServiceCaller {
     this.#stopped.abort(
       new DecoraftError('Cancelled', 'this node no longer leads; the next leader repeats the step'),
     );
+    for (const aborter of this.#inFlight.values()) aborter.abort(this.#stopped.signal.reason);
   }
 
   #isPaused(machine: MachineId): boolean {
@@ -185,7 +188,8 @@ export class ServiceCaller {
       const call = findReadyCall(step);
       if (!call) continue;
       const stepId = `${journal.uuid} ${stepNumber}`;
-      if (this.#inFlight.has(stepId) || !this.#getSlots(call.service).checkRoomFor(user)) continue;
+      if (this.#inFlight.has(stepId) || this.#lateSuccesses.has(stepId)) continue;
+      if (!this.#getSlots(call.service).checkRoomFor(user)) continue;
       // A copy, so that the option `quotas` cannot change the replicated state.
       const principal = structuredClone(withoutQuotas(journal.principal));
       void this.#perform({
@@ -215,22 +219,47 @@ export class ServiceCaller {
 
   /** Calls the service and logs the outcome, while the attempt holds a slot. Never rejects. */
   async #perform(attempt: Attempt): Promise<void> {
-    const { call, machine, runId, stepId, user } = attempt;
-    const slots = this.#getSlots(call.service);
-    this.#inFlight.add(stepId);
-    slots.take(user);
-    const reply = await this.#call(attempt)
+    const aborter = new AbortController();
+    const { signal } = aborter;
+    this.#inFlight.set(attempt.stepId, aborter);
+    this.#getSlots(attempt.call.service).take(attempt.user);
+    const reply = await this.#call(attempt, signal)
       .then((outcome) => checkSize(attempt, outcome))
-      .catch((thrown: unknown) => this.#reportFailure(attempt, thrown));
+      .catch((thrown: unknown) => (signal.aborted ? undefined : this.#reportFailure(attempt, thrown)));
     if (reply) await this.#logReply(attempt, reply);
+    this.#inFlight.delete(attempt.stepId);
+    this.#release(attempt);
+  }
+
+  /**
+   * Aborts the current attempt of a step, and logs the result of an attempt that has timed out. The run ignores that
+   * entry if the step has ended meanwhile. Never rejects.
+   */
+  async #completeLate(attempt: Attempt, reply: StepReply): Promise<void> {
+    const { call, maxReplyBytes, stepId, user } = attempt;
+    if (this.#stopped.signal.aborted || this.#lateSuccesses.has(stepId)) return;
+    if (reply.data.length > maxReplyBytes) return;
+    this.#lateSuccesses.add(stepId);
+    this.#inFlight
+      .get(stepId)
+      ?.abort(new DecoraftError('Cancelled', 'an earlier attempt of the step has succeeded'));
+    // A result cannot wait on disk as a call does, so it takes a slot even if none is free.
+    this.#getSlots(call.service).take(user);
+    await this.#logReply(attempt, reply);
+    this.#lateSuccesses.delete(stepId);
+    this.#release(attempt);
+  }
+
+  #release({ call, machine, runId, user }: Attempt): void {
+    const slots = this.#getSlots(call.service);
     slots.release(user);
-    this.#inFlight.delete(stepId);
     this.#needsScan ||= slots.isScanWorthwhile;
     // The run may have a ready step that was skipped while this attempt was in flight.
     this.noteChange(machine, runId);
   }
 
-  #call({ call, idempotencyKey, principal, timeoutMs }: Attempt): Promise<StepReply> {
+  #call(attempt: Attempt, signal: AbortSignal): Promise<StepReply> {
+    const { call, idempotencyKey, principal, timeoutMs } = attempt;
     const { method, query, service } = call;
     const args = keyToBytes(call.args);
     if (query) return this.#options.query({ ...query, args, principal });
@@ -241,14 +270,16 @@ export class ServiceCaller {
       principal: copyPrincipal(principal ?? ANONYMOUS),
       idempotencyKey,
       timeoutMs,
-      signal: this.#stopped.signal,
+      signal,
     };
-    return attemptServiceCall(this.#options.server, request);
+    return attemptServiceCall(
+      this.#options.server,
+      request,
+      (reply) => void this.#completeLate(attempt, reply),
+    );
   }
 
-  /** Returns no reply after {@link stop}, which makes all attempts fail. */
-  #reportFailure({ runId, stepName }: Attempt, thrown: unknown): StepReply | undefined {
-    if (this.#stopped.signal.aborted) return undefined;
+  #reportFailure({ runId, stepName }: Attempt, thrown: unknown): StepReply {
     return reportFailedAttempt(this.#options.logger, thrown, { run: runId, step: stepName });
   }
 

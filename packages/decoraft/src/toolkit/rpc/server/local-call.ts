@@ -21,6 +21,8 @@ export interface LocalCall {
   readonly idempotencyKey: string;
   readonly timeoutMs: number;
   readonly signal: AbortSignal;
+  /** Receives the result of a handler that succeeds after the call has rejected. Must not throw. */
+  readonly onLateResult: (data: Uint8Array) => void;
 }
 
 interface LocalScope {
@@ -95,6 +97,7 @@ export async function callLocally(
     return await withTimeout(clock, timeoutMs, result, createError, signal);
   } catch (thrown) {
     ended.abort(thrown);
+    result.then(call.onLateResult, () => undefined);
     throw thrown;
   }
 }

@@ -294,6 +294,11 @@ export const VERSION_1 = {
       maxAttempts: Infinity,
       isCancellable: false,
     },
+    /**
+     * Whether a paused run continues by itself when its last blocked step receives an outcome. No replay of a journal
+     * depends on this rule, so the version of the group applies.
+     */
+    resumesAfterLateOutcome: false,
   },
 
   idempotencyKeys: {

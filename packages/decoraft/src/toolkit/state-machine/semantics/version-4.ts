@@ -6,4 +6,5 @@ export const VERSION_4: typeof VERSION_3 = {
   version: 4,
   events: { ...VERSION_3.events, areWalked: true },
   sessions: { ...VERSION_3.sessions, idMargin: 1e9 },
+  workflows: { ...VERSION_3.workflows, resumesAfterLateOutcome: true },
 };
