@@ -34,7 +34,7 @@ const OPTION_TYPE = /(Options|Settings|Limits|Quotas)$|^(TlsFiles|GroupDescripti
 
 const VARIABLES = `## Environment variables
 
-\`startNode\` reads a variable if you omit its option. An option overrides its variable, except that \`dataDir\` and \`backup\` must not contradict theirs. An empty variable counts as missing.`;
+\`startNode\` reads a variable if you omit its option. An option overrides its variable, except that \`dataDir\` and \`backup\` must not contradict theirs. An empty variable counts as missing. Any other name that begins with \`DECORAFT_\` is [refused](../operations/nodes.md#lost-settings).`;
 
 const CONSTANTS = `## Constants
 

@@ -10,15 +10,6 @@ import { type CliCommand, EXIT, parseText, type Terminal } from './command.js';
 
 const HOUR_MS = 3_600_000;
 
-/** No option replaces these variables. */
-const CREDENTIAL_VARIABLES = {
-  DECORAFT_SECRET: undefined,
-  DECORAFT_TLS_CA: undefined,
-  DECORAFT_TLS_CERT: undefined,
-  DECORAFT_TLS_KEY: undefined,
-  DECORAFT_TOKEN: undefined,
-};
-
 /** For the help of commands that call a cluster. */
 export const CREDENTIALS_HELP =
   'Reads DECORAFT_SECRET or DECORAFT_TOKEN from the environment or from the file .env.';
@@ -27,16 +18,15 @@ export const CREDENTIALS_HELP =
  * Reads credentials from the environment or, if that has none, from `.env`. There are no options for them,
  * because every user of a host can list the arguments of its processes.
  *
- * @throws DecoraftError `InvalidArgument` if there are none, but a misspelled variable.
+ * @throws DecoraftError `InvalidArgument` for an unknown variable with the prefix of Decoraft.
  */
 export function readCredentials({ cwd }: Pick<Terminal, 'cwd'>): ClientCredentials {
+  assertSpelling(process.env);
   const own = toCredentials(process.env);
   if (Object.values(own).some(Boolean)) return own;
   const saved = readEnvFile(cwd);
-  const credentials = toCredentials(saved);
-  if (!Object.values(credentials).some(Boolean))
-    assertSpelling({ ...saved, ...process.env }, CREDENTIAL_VARIABLES);
-  return credentials;
+  assertSpelling(saved);
+  return toCredentials(saved);
 }
 
 /** Returns the variables in `.env`; none without that file. Throws if it is not in UTF-8. */

@@ -1,6 +1,7 @@
 import { assertSpelling } from 'decoraft/internal/base';
 import { RpcServer } from 'decoraft/internal/rpc/server';
-import { createSecret, type NodeOptions } from 'decoraft/server';
+import { createSecret, type NodeOptions, startNode } from 'decoraft/server';
+import { execFileSync } from 'node:child_process';
 import { mkdirSync, renameSync, symlinkSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { pathToFileURL } from 'node:url';
@@ -159,25 +160,56 @@ describe('a safeguard', () => {
 });
 
 describe('a misspelled variable', () => {
-  const unset = { DECORAFT_BACKUP: undefined, DECORAFT_BACKUP_KEY: undefined, DECORAFT_DATA: undefined };
-
   it.each([
-    [
-      '\uFEFFDECORAFT_BACKUP_KEY',
-      'DECORAFT_BACKUP_KEY',
-      String.raw`"\uFEFFDECORAFT_BACKUP_KEY" is; save the file`,
-    ],
-    ['\uFEFF# The key\nDECORAFT_BACKUP_KEY', 'DECORAFT_BACKUP_KEY', 'without a byte order mark'],
-    ['DECORAFT_BACKUP_KEY_FILE', 'DECORAFT_BACKUP_KEY', '"DECORAFT_BACKUP_KEY_FILE"'],
-    ['DECORAFT_BACKUP_URL', 'DECORAFT_BACKUP', '"DECORAFT_BACKUP_URL"'],
-    ['DECORAFT_DATADIR', 'DECORAFT_DATA', '"DECORAFT_DATADIR"'],
-    ['DECORAFT_DATA_PORT', 'DECORAFT_DATA', '"DECORAFT_DATA_PORT"'],
-    ['decoraft_data ', 'DECORAFT_DATA', '"decoraft_data "'],
-  ])('%j is refused in place of %s', (name, meant, text) => {
-    expect(() => assertSpelling({ [name]: 'value' }, unset)).toThrow(`${meant} is not set, but`);
-    expect(() => assertSpelling({ [name]: 'value' }, unset)).toThrow(text);
-    expect(() => assertSpelling({ [name]: 'value', [meant]: 'value' }, unset)).not.toThrow();
-    expect(() => assertSpelling({ [name]: 'value' }, { ...unset, [meant]: 'option' })).not.toThrow();
+    ['DECORAFT_PEER', 'DECORAFT_PEERS'],
+    ['DECORAFT_SERCET', 'DECORAFT_SECRET'],
+    ['DECORAFT_BAKUP_KEY', 'DECORAFT_BACKUP_KEY'],
+    ['DECORAFT_BACKUP_KY', 'DECORAFT_BACKUP_KEY'],
+    ['DECORAFT_BACKUP_KEY_FILE', 'DECORAFT_BACKUP_KEY'],
+    ['DECORAFT_BACKUP_URL', 'DECORAFT_BACKUP'],
+    ['DECORAFT_DATADIR', 'DECORAFT_DATA'],
+    ['DECORAFT_DATA_PORT', 'DECORAFT_DATA'],
+    ['decoraft_data ', 'DECORAFT_DATA'],
+    ['decoraft_peer', 'DECORAFT_PEERS'],
+  ])('%j is refused with the name %s, also if that is set, and without its value', (name, nearest) => {
+    const refusal = `the unknown variable "${name}" is set, and the nearest known one is ${nearest}; correct`;
+    expect(() => assertSpelling({ [name]: 'hush' })).toThrow(refusal);
+    expect(() => assertSpelling({ [name]: 'hush', [nearest]: 'other' })).toThrow(refusal);
+    expect(() => assertSpelling({ [name]: 'hush' })).not.toThrow('hush');
+    expect(() => assertSpelling({ [name]: '' })).not.toThrow();
+  });
+
+  it.each(['\uFEFFDECORAFT_BACKUP_KEY', '\uFEFF# The key\nDECORAFT_BACKUP_KEY'])(
+    '%j is refused for its byte order mark',
+    (name) => {
+      const refusal = /"\\uFEFF.*is DECORAFT_BACKUP_KEY; save the file .* without a byte order mark/;
+      expect(() => assertSpelling({ [name]: 'value' })).toThrow(refusal);
+    },
+  );
+
+  it('does not let a node found a cluster of its own, or a plain server start', async () => {
+    const variables = { ...PRODUCTION, DECORAFT_PEER: 'a=127.0.0.1:1,b=127.0.0.1:2,c=127.0.0.1:3' };
+    const refusal = '"DECORAFT_PEER" is set, and the nearest known one is DECORAFT_PEERS';
+    await expect(run(variables, { id: 'a', dataDir: 'a' })).rejects.toThrow(refusal);
+    expect(workspace.has('a')).toBe(false);
+    await expect(startNode({ machines: false, handleSignals: false })).rejects.toThrow(refusal);
+  });
+
+  it('is none that a file of this repository names', () => {
+    const excluded = [':!CHANGELOG.md', ':!test/node/settings/lost-settings.slow.test.ts'];
+    const args = [
+      'grep',
+      '--no-index',
+      '--exclude-standard',
+      '-Ioh',
+      'DECORAFT_[A-Z_]\\+',
+      '--',
+      '.',
+      ...excluded,
+    ];
+    const names = execFileSync('git', args, { cwd: new URL('../../..', import.meta.url), encoding: 'utf8' });
+    expect(names).toContain('DECORAFT_TEST_SEED');
+    assertSpelling(Object.fromEntries(names.split('\n').map((name) => [name, 'value'])));
   });
 
   it('is not one that Kubernetes adds for a service, or one of another program', async () => {
@@ -190,20 +222,24 @@ describe('a misspelled variable', () => {
       DECORAFT_PEERS_PORT_2100_TCP_ADDR: '10.96.0.9',
       DECORAFT_CONSOLE_PORT_53_UDP_PROTO: 'udp',
     };
-    expect(await run({ ...DEVELOPMENT, ...links, NODE_ENV_FILE: '.env', DECORAFT_VERSION: '1' })).toBe(1);
+    expect(await run({ ...DEVELOPMENT, ...links, NODE_ENV_FILE: '.env', MY_DECORAFT_VERSION: '1' })).toBe(1);
   });
 
   it('is reported before the consequences of the missing one', async () => {
     const variables = { NODE_ENV: 'production', DECORAFT_PEERS: 'a=127.0.0.1:0', '\uFEFFDECORAFT_ID': 'a' };
-    await expect(run(variables)).rejects.toThrow('DECORAFT_ID is not set');
+    await expect(run(variables)).rejects.toThrow('known one is DECORAFT_ID');
   });
 
-  it('of S3 is refused, and a server without startNode refuses one too', async () => {
+  it('of S3 or Node.js is refused, and a server without startNode refuses one too', async () => {
     await expect(run({ ...DEVELOPMENT, '\uFEFFAWS_ENDPOINT_URL': 'value' })).rejects.toThrow(
-      'AWS_ENDPOINT_URL is not set',
+      'known one is AWS_ENDPOINT_URL',
     );
+    await expect(run({ ...DEVELOPMENT, NODE_ENV: undefined, node_env: 'production' })).rejects.toThrow(
+      'known one is NODE_ENV',
+    );
+    vi.unstubAllEnvs();
     vi.stubEnv('DECORAFT_SECRET_FILE', '/run/secrets/decoraft');
-    expect(() => new RpcServer({ address: '127.0.0.1:0' })).toThrow('DECORAFT_SECRET is not set');
+    expect(() => new RpcServer({ address: '127.0.0.1:0' })).toThrow('known one is DECORAFT_SECRET');
   });
 });
 
@@ -223,8 +259,13 @@ describe('the command line', () => {
   it.each([
     ['DECORAFT_SECRET_FILE', ['secret', '--pin']],
     ['DECORAFT_BACKUP_KEY_FILE', ['backup', 'create', '--addresses', unusedAddress!, '--to', 'copy']],
-  ])('refuses %s', async (name, args) => {
-    workspace.write('.env', `${name}=key.txt`);
+    ['DECORAFT_BAKUP_KEY', ['backup', 'create', '--addresses', unusedAddress!, '--to', 'copy']],
+    ['DECORAFT_TLS_CRT', ['status', '--addresses', unusedAddress!]],
+  ])('refuses %s, in .env and in the environment', async (name, args) => {
+    workspace.write('.env', `${line}${name}=key.txt`);
+    expect((await workspace.run(...args)).errors).toContain(`the unknown variable "${name}"`);
+    workspace.write('.env', line);
+    vi.stubEnv(name, 'key.txt');
     expect((await workspace.run(...args)).errors).toContain(`the unknown variable "${name}"`);
   });
 });

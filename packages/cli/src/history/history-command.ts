@@ -108,9 +108,10 @@ export function resolveErasures(given: string | undefined, terminal: Terminal): 
 /** Into the environment, because the user's program may read the backup with its own copy of Decoraft. */
 export function loadBackupVariables(cwd: string): void {
   const saved = readEnvFile(cwd);
+  assertSpelling(process.env);
+  assertSpelling(saved);
   for (const [name, value] of Object.entries(saved))
     if (name === 'DECORAFT_BACKUP_KEY' || name.startsWith('AWS_')) process.env[name] ??= value;
-  assertSpelling({ ...saved, ...process.env }, { DECORAFT_BACKUP_KEY: undefined });
 }
 
 /** Outside of a terminal, progress goes to standard error, so that the output can be piped. */

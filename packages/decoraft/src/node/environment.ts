@@ -1,11 +1,5 @@
 import { hostname, networkInterfaces } from 'node:os';
-import {
-  assertSpelling,
-  DecoraftError,
-  readVariable,
-  type VariableName,
-  type Variables,
-} from '../toolkit/base/index.js';
+import { DecoraftError, readVariable, type VariableName, type Variables } from '../toolkit/base/index.js';
 import { checkNodeName } from '../toolkit/protocol/index.js';
 import { formatAddress, isLoopback } from '../toolkit/rpc/index.js';
 import {
@@ -55,29 +49,6 @@ export function readEnvironment(): Environment {
         .filter(({ internal, scopeid }) => !internal && !scopeid)
         .map(({ address }) => address),
   };
-}
-
-/** @throws DecoraftError `InvalidArgument` for a misspelled variable whose option is not set either. */
-export function checkVariableNames(
-  options: Omit<NodeOptions, 'machines'> | undefined,
-  variables: Variables,
-): void {
-  assertSpelling(variables, {
-    DECORAFT_ADVERTISE: options?.advertise,
-    DECORAFT_BACKUP: options?.backup?.to,
-    DECORAFT_BACKUP_KEY: options?.backup?.key,
-    DECORAFT_CONSOLE: options?.console,
-    DECORAFT_DATA: options?.dataDir,
-    DECORAFT_ID: options?.id,
-    DECORAFT_INSECURE: options?.insecure,
-    DECORAFT_LISTEN: options?.listen,
-    DECORAFT_MONITOR_TOKEN: options?.monitorToken,
-    DECORAFT_PEERS: options?.peers,
-    DECORAFT_SECRET: options?.secret ?? options?.tls?.ca,
-    DECORAFT_WITHOUT: undefined,
-    DECORAFT_ZONE: options?.placement?.zone,
-    NODE_ENV: undefined,
-  });
 }
 
 /**

@@ -3,6 +3,7 @@ import { createHttpApi } from '../features/http/index.js';
 import { addMonitor } from '../features/monitoring/index.js';
 import {
   afterEventLoopTurn,
+  assertSpelling,
   createInstances,
   DecoraftError,
   runDisposer,
@@ -21,7 +22,7 @@ import type { SimulatedHost } from '../toolkit/rpc/server/index.js';
 import { addHealth, addReflection, splitAddress, StartChecks } from '../toolkit/server/index.js';
 import type { DecoraftNode } from './assemble-node.js';
 import { checkPlainServerOptions } from './check-options.js';
-import { checkVariableNames, type Environment, readEnvironment, resolveAddresses } from './environment.js';
+import { type Environment, readEnvironment, resolveAddresses } from './environment.js';
 import type { PlainServerOptions } from './options.js';
 import { assertNotIntercepted } from './program.js';
 import { createServer, registerServices } from './serve-services.js';
@@ -45,7 +46,7 @@ export async function startPlainServer(
 ): Promise<PlainServer> {
   assertNotIntercepted();
   const environment = simulated ? describeSimulated(simulated) : readEnvironment();
-  checkVariableNames(options, environment.variables);
+  assertSpelling(environment.variables, ['NODE_ENV']);
   checkPlainServerOptions(options, environment.variables);
   const { advertise, listen } = resolveAddresses(options, environment);
   const server = createServer(options, listen, { ...(options.logger && { logger: options.logger }) });

@@ -1,4 +1,5 @@
 import {
+  assertSpelling,
   afterEventLoopTurn,
   createSafeLogger,
   DecoraftError,
@@ -32,13 +33,7 @@ import { assembleNode, type DecoraftNode } from './assemble-node.js';
 import { checkNodeOptions } from './check-options.js';
 import { checkDataDirectory, DEVELOPMENT_MARK, IN_MEMORY } from './data-directory.js';
 import { announceNode } from './drafts.js';
-import {
-  checkVariableNames,
-  type Placement,
-  readEnvironment,
-  resolvePlacement,
-  resolveZone,
-} from './environment.js';
+import { type Placement, readEnvironment, resolvePlacement, resolveZone } from './environment.js';
 import type { NodeOptions, PlainServerOptions } from './options.js';
 import { type PlainServer, startPlainServer } from './plain-server.js';
 import { offerProgram } from './program.js';
@@ -87,7 +82,7 @@ async function start(options: NodeOptions | PlainServerOptions): Promise<Decoraf
   }
   // The command line runs a program up to here, to replay a backup through its machines.
   if (offerProgram(options)) return new Promise(() => undefined);
-  checkVariableNames(options, process.env);
+  assertSpelling(process.env, ['NODE_ENV']);
   checkNodeOptions(options);
   const placement = resolvePlacement(options, readEnvironment());
   const starting = runOutsideHolders(() => startWithKnownSettings(options, placement));

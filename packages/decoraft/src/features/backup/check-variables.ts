@@ -2,17 +2,17 @@ import { assertSpelling, DecoraftError, readVariable, type Variables } from '../
 import type { BackupOptions } from './continuous-backup.js';
 
 /** Without one of these, the backup would go to another provider, or use other credentials. */
-const S3_VARIABLES = {
-  AWS_ACCESS_KEY_ID: undefined,
-  AWS_DEFAULT_REGION: undefined,
-  AWS_ENDPOINT_URL: undefined,
-  AWS_ENDPOINT_URL_S3: undefined,
-  AWS_PROFILE: undefined,
-  AWS_REGION: undefined,
-  AWS_S3_ADDRESSING_STYLE: undefined,
-  AWS_SECRET_ACCESS_KEY: undefined,
-  AWS_SESSION_TOKEN: undefined,
-};
+const S3_VARIABLES = [
+  'AWS_ACCESS_KEY_ID',
+  'AWS_DEFAULT_REGION',
+  'AWS_ENDPOINT_URL',
+  'AWS_ENDPOINT_URL_S3',
+  'AWS_PROFILE',
+  'AWS_REGION',
+  'AWS_S3_ADDRESSING_STYLE',
+  'AWS_SECRET_ACCESS_KEY',
+  'AWS_SESSION_TOKEN',
+] as const;
 
 /**
  * The operator believes in the variables, so the option must not silently send the backup elsewhere, or encrypt it
@@ -22,7 +22,7 @@ const S3_VARIABLES = {
  */
 export function checkBackupVariables(options: BackupOptions | undefined, variables: Variables): void {
   const { key, to } = options ?? {};
-  assertSpelling(variables, { DECORAFT_BACKUP: to, DECORAFT_BACKUP_KEY: key, ...S3_VARIABLES });
+  assertSpelling(variables, S3_VARIABLES);
   const url = typeof to === 'string' ? to : to?.url;
   const variableUrl = readVariable(variables, 'DECORAFT_BACKUP');
   if (url !== undefined && variableUrl !== undefined && trimUrl(url) !== trimUrl(variableUrl)) {

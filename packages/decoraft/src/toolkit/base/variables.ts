@@ -57,6 +57,8 @@ export type VariableName = (typeof OWN_VARIABLES)[number] | SharedVariable;
 const SERVICE_LINK = /_SERVICE_(?:HOST|PORT(?:_\w+)?)$|_PORT_\d+_(?:TCP|UDP|SCTP)(?:_(?:PROTO|PORT|ADDR))?$/;
 const SERVICE_URL = /^(?:tcp|udp|sctp):\/\//;
 const BYTE_ORDER_MARK = '\uFEFF';
+/** The tests of Decoraft have a prefix of their own, and their nodes inherit those variables. */
+const OWN_PREFIX = /^DECORAFT_(?!TEST_)/;
 
 /** Returns the value without surrounding white space. An empty variable counts as missing. */
 export function readVariable(variables: Variables, name: VariableName): string | undefined {
@@ -64,34 +66,59 @@ export function readVariable(variables: Variables, name: VariableName): string |
 }
 
 /**
- * Refuses a variable that differs from a missing one only by a byte order mark, white space, case or a suffix.
+ * Refuses every unknown variable with the prefix of Decoraft, also after a byte order mark or in another case. An
+ * empty variable counts as missing.
  *
- * @param options The variables to check, each with the value of the option that replaces it, or `undefined`.
- * @throws DecoraftError `InvalidArgument` with both names, and never a value.
+ * @param shared Variables of other programs. If one is missing, a name that differs from it only by a byte order mark,
+ *   white space or case is refused too.
+ * @throws DecoraftError `InvalidArgument` with the unknown name and the nearest known one, and never a value.
  */
-export function assertSpelling(variables: Variables, options: Partial<Record<VariableName, unknown>>): void {
+export function assertSpelling(variables: Variables, shared: readonly SharedVariable[] = []): void {
   for (const [name, value] of Object.entries(variables)) {
     if (!value?.trim() || isServiceLink(name, value)) continue;
-    const meant = findMeantName(name);
-    if (!(meant in options) || options[meant] !== undefined || readVariable(variables, meant)) continue;
-    const shown = JSON.stringify(name).replaceAll(BYTE_ORDER_MARK, String.raw`\uFEFF`);
-    const remedy = name.includes(BYTE_ORDER_MARK)
-      ? 'save the file of the variables as UTF-8 without a byte order mark (BOM)'
-      : `set ${meant} instead, or remove the unknown variable`;
-    throw new DecoraftError(
-      'InvalidArgument',
-      `${meant} is not set, but the unknown variable ${shown} is; ${remedy}`,
-    );
+    // After a byte order mark, Node.js reads `export` as a part of the first name.
+    const word = name.trim().split(/\s/).at(-1)!.toUpperCase();
+    const missing = shared.find((each) => each === word && !readVariable(variables, each));
+    if (missing) throw createSpellingError(name, missing);
+    if (!OWN_PREFIX.test(word)) continue;
+    // The lookup also accepts a name in another case on Windows, which ignores the case of variables.
+    const isRead = OWN_VARIABLES.some((own) => own === word && variables[own] === value);
+    if (!isRead) throw createSpellingError(name, findNearestVariable(word));
   }
+}
+
+function createSpellingError(name: string, nearest: VariableName): DecoraftError {
+  const shown = JSON.stringify(name).replaceAll(BYTE_ORDER_MARK, String.raw`\uFEFF`);
+  const remedy = name.includes(BYTE_ORDER_MARK)
+    ? 'save the file of the variables as UTF-8 without a byte order mark (BOM)'
+    : 'correct the name, or give a variable of your own another prefix';
+  return new DecoraftError(
+    'InvalidArgument',
+    `the unknown variable ${shown} is set, and the nearest known one is ${nearest}; ${remedy}`,
+  );
 }
 
 function isServiceLink(name: string, value: string): boolean {
   return SERVICE_LINK.test(name) || (name.endsWith('_PORT') && SERVICE_URL.test(value));
 }
 
-function findMeantName(name: string): VariableName {
-  // After a byte order mark, Node.js reads `export` as a part of the first name.
-  const word = name.trim().split(/\s/).at(-1)!.toUpperCase();
-  // The list is sorted, so the last match is the longest.
-  return OWN_VARIABLES.findLast((own) => word.startsWith(own)) ?? (word as SharedVariable);
+function findNearestVariable(name: string): VariableName {
+  return OWN_VARIABLES.reduce((best, other) =>
+    countEdits(name, other) < countEdits(name, best) ? other : best,
+  );
+}
+
+/**
+ * Counts the insertions and deletions that turn one text into another. A replaced letter counts twice, so that the
+ * ending `BACKUP_URL` is nearer to `BACKUP` than to `BACKUP_KEY`.
+ */
+function countEdits(from: string, to: string): number {
+  let previous = Array.from({ length: to.length + 1 }, (_, at) => at);
+  for (const letter of from) {
+    const row = [previous[0]! + 1];
+    for (let at = 0; at < to.length; at++)
+      row.push(letter === to[at] ? previous[at]! : Math.min(previous[at + 1]!, row[at]!) + 1);
+    previous = row;
+  }
+  return previous.at(-1)!;
 }

@@ -124,7 +124,7 @@ export function resolveServerOptions(own: RpcServerOptions): ResolvedServerOptio
   parseOptions('RpcServer', SERVER, own);
   const given = own.listener ? own : { ...own, ...simulation.findHost()?.getServerOptions() };
   const { variables = process.env } = given;
-  assertSpelling(variables, { DECORAFT_SECRET: given.secret ?? given.tls?.ca, NODE_ENV: undefined });
+  assertSpelling(variables, ['NODE_ENV']);
   const { secret = given.tls?.ca === undefined ? variables['DECORAFT_SECRET'] : undefined } = given;
   const { insecure = variables['DECORAFT_INSECURE']?.trim() === 'true' } = given;
   if (variables['NODE_ENV'] === 'production' && !insecure && !hasAuthentication({ ...given, secret })) {
