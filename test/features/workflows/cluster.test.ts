@@ -49,6 +49,17 @@ it('the next leader repeats a call with its key, and the client keeps waiting', 
   ]);
 });
 
+it('a call that needs 32 s completes its step, and aborts the second attempt', async () => {
+  const { cluster, gateway, purchases } = await startShop();
+  await cluster.during(purchases.get('1').start('main', 'A1', 'silent'));
+  await cluster.until('the call has begun', () => gateway.attempts[0]);
+  const respondToFirst = gateway.respond;
+  await cluster.pass(32_000);
+  respondToFirst('paid');
+  expect(await cluster.during(purchases.get('1').result())).toBe(40);
+  expect(gateway.attempts.map(({ signal }) => signal.aborted)).toEqual([true, true]);
+});
+
 it('a restart of all nodes repeats no finished call', async () => {
   const { cluster, gateway, purchases } = await startShop();
   await cluster.during(purchases.get('1').run('main', 'A1', 'visa'));

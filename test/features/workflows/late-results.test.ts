@@ -1,5 +1,6 @@
 /** An attempt of a service step that has timed out may still succeed. */
 import { expect, it } from 'vitest';
+import { withoutVersionsAfter } from '../../semantics/next-version.js';
 import { type Code, startFlow } from './flows.js';
 import type { Gateway } from './gateway.service.js';
 
@@ -73,6 +74,18 @@ it('a late result continues a run that has paused after maxAttempts', async () =
   gateway.respond('paid');
   await test.$advanceAsync();
   expect(run.status()).toMatchObject({ state: 'completed', result: 'paid' });
+});
+
+it('under version 3 of the semantics, that run keeps the result and stays paused', async () => {
+  using _ = withoutVersionsAfter(3);
+  const { gateway, run, test } = await startFlow(chargeOnce);
+  await test.$advanceAsync(32_000);
+  gateway.respond('paid');
+  await test.$advanceAsync();
+  expect(run.status()).toMatchObject({ state: 'paused' });
+  run.manage('resume');
+  await test.$advanceAsync();
+  expect([run.status(), gateway.attempts.length]).toMatchObject([{ result: 'paid' }, 1]);
 });
 
 it('a late result is kept, but does not end the pause of an operator', async () => {
