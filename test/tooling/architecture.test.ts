@@ -96,6 +96,7 @@ const FURTHER_ENTRIES = new Set([
   'dashboard/server.ts',
   'membership/server/index.ts',
   'rpc/server/index.ts',
+  'rpc/visitors/address.ts',
   'rpc/visitors/network.ts',
   'server/group/revocation-lists.ts',
   'service/client.ts',
