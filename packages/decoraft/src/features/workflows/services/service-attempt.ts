@@ -15,8 +15,9 @@ const MAX_EXTRA_MS = 3_600_000;
 /**
  * Returns the time limit of the next attempt of a step that began at the log time `startedMs`.
  *
- * With a fixed limit, a method that needs more time, and obeys its signal, would be repeated forever. So each attempt also receives the time
- * that the step has spent so far, which doubles the limit after each timeout. With `maxAttempts`, the step ends anyway.
+ * With a fixed limit, a method that needs more time, and obeys its signal, would be repeated forever. So each attempt
+ * also receives the time that the step has spent so far, which doubles the limit after each timeout. With
+ * `maxAttempts`, the step ends anyway.
  */
 export function getTimeLimitMs({ maxAttempts, readyMs, timeoutMs }: ServiceCall, startedMs: number): number {
   if (maxAttempts !== Infinity) return timeoutMs;
