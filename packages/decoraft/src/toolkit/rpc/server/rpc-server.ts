@@ -363,6 +363,11 @@ export class RpcServer {
    *
    * @example
    * ```ts
+   * // Some clients offer an upgrade to HTTP/2 with ordinary requests.
+   * const webServer = createServer(
+   *   { shouldUpgradeCallback: ({ headers }) => headers.upgrade?.toLowerCase() === 'websocket' },
+   *   app,
+   * );
    * webServer.on('upgrade', (request, socket, head) => node.server.upgrade(request, socket, head));
    * ```
    */

@@ -174,6 +174,8 @@ function createHttpServer(limits: RpcLimits, readsBodies: boolean): Server {
     requestTimeout: limits.helloTimeoutMs + (readsBodies ? BODY_TIMEOUT_MS : 0),
     keepAliveTimeout: IDLE_TIMEOUT_MS,
     connectionsCheckingInterval: 1_000,
+    // Java's client and `curl --http2` offer HTTP/2 with ordinary requests. A server may ignore that (RFC 9110, §7.8).
+    shouldUpgradeCallback: ({ headers }) => headers.upgrade?.toLowerCase() === 'websocket',
   });
 }
 
