@@ -67,6 +67,17 @@ describe('calls', () => {
     expect((await send(`shop/match?filter=${JSON.stringify(filter)}`)).body).toBe('or');
   });
 
+  it('keep the 64 bits of a number, in the document, in results and in streams', async () => {
+    const { cluster, fetch, open, receive, send } = await start();
+    const content = { 'application/json': { schema: { properties: { count: { format: 'double' } } } } };
+    expect((await send('openapi.json')).body).toMatchObject({
+      paths: { '/api/shop/sell': { post: { requestBody: { content } } } },
+    });
+    const response = await cluster.during(fetch(`shop/sold?offset=${2n ** 60n}`));
+    expect(await response.text()).toBe('1.152921504606847e+18');
+    expect(await receive(await open('shop/sold?offset=inf'), 1)).toEqual([Infinity]);
+  });
+
   it('fail with problem documents', async () => {
     const { send } = await start();
     const rejected = await send('shop/sell', { item: 'tea', count: -1 });

@@ -106,7 +106,7 @@ it('the OpenAPI document has only the commands that HTTP can serve', async () =>
 it('the OpenAPI document offers no option that needs a session', async () => {
   const { components } = (await send('openapi.json')).body as { components: { schemas: object } };
   expect(components.schemas).toHaveProperty('MapSetOptions.properties', {
-    ttlMs: { type: 'number' },
+    ttlMs: { type: 'number', format: 'double' },
     ephemeral: { type: 'boolean', const: false },
   });
 });

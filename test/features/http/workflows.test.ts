@@ -122,7 +122,7 @@ it('the document has both with the type of the result, and no member with $', as
       (name) => base + name,
     ),
   );
-  const content = { 'application/json': { schema: { type: 'number' } } };
+  const content = { 'application/json': { schema: { type: 'number', format: 'double' } } };
   expect(paths).toHaveProperty([`${base}run`, 'post', 'responses', 200, 'content'], content);
   expect(paths).toHaveProperty([`${base}result`, 'get', 'responses', 200, 'content'], content);
 });

@@ -5,7 +5,10 @@ import { countInput, DecoraftError, getErrorMessage, VALUE_HEAP_BYTES } from '..
 import {
   type ApiOperation,
   fromJson,
+  fromText,
+  getScalarKind,
   isPlainObject,
+  matchesSchema,
   type NamedTypes,
   parseValue,
   type Schema,
@@ -17,12 +20,40 @@ const UTF8 = new TextDecoder('utf-8', { fatal: true });
 /** @throws DecoraftError `InvalidArgument` */
 export function readQuery(query: string, operation: ApiOperation, types: NamedTypes): readonly unknown[] {
   countInput(query.length, 0);
+  checkEncoding(query);
   const texts = new Map<string, string>();
   for (const [name, text] of new URLSearchParams(query)) {
     if (texts.has(name)) throw createError(`the URL repeats ${quote(name)}; pass a list as a JSON array`);
     texts.set(name, text);
   }
-  return toPositional(texts, operation, (text, schema) => parseValue(text, schema, types));
+  return toPositional(texts, operation, (text, schema) => readParameter(text, schema, types));
+}
+
+/** `URLSearchParams` would replace bytes that are not UTF-8. */
+function checkEncoding(query: string): void {
+  for (const [escapes] of query.matchAll(/(?:%[\da-f]{2})+/gi)) {
+    try {
+      decodeURIComponent(escapes);
+    } catch {
+      throw createError(
+        `${quote(escapes)} in the URL is not valid UTF-8; encode text as UTF-8, and bytes as Base64`,
+      );
+    }
+  }
+}
+
+/** Python writes `inf`, Go `+Inf`, and Java `Infinity`. */
+const INFINITY_TEXT = /^[+-]?inf(?:inity)?$/i;
+
+function readParameter(text: string, schema: Schema, types: NamedTypes): unknown {
+  const kind = getScalarKind(schema, types);
+  if (kind === 'number' && INFINITY_TEXT.test(text)) return text.startsWith('-') ? -Infinity : Infinity;
+  if (kind === 'string' || kind === 'bytes') {
+    // Clients send these as plain text, which may look like JSON: `null` is also the Base64 of three bytes.
+    const value = fromText(text, kind);
+    if (matchesSchema(schema, types, value)) return value;
+  }
+  return parseValue(text, schema, types);
 }
 
 /** An empty body means no arguments. @throws DecoraftError `InvalidArgument` */

@@ -41,7 +41,7 @@ import {
   operationId,
   type OperationKind,
   type PropertySchema,
-  toRevealedJson,
+  toApiJson,
   toEntityOperation,
   toKeyedArguments,
 } from '../../toolkit/protocol/index.js';
@@ -294,7 +294,7 @@ export class HttpApi implements HttpHandlers {
       ? exchange.caller.getWindow(route).run(request, target.group, start)
       : start());
     // A decoded result is not counted, so it must not wait.
-    return { status: 200, headers: JSON_HEADERS, body: pass.measure(() => toRevealedJson(result)) };
+    return { status: 200, headers: JSON_HEADERS, body: pass.measure(() => toApiJson(result, 'reveal')) };
   }
 
   #getRoutes(): Routes {

@@ -7,7 +7,7 @@ import {
   getHttpStatus,
   isOutOfService,
 } from '../../toolkit/base/index.js';
-import { toJson } from '../../toolkit/protocol/index.js';
+import { toApiJson } from '../../toolkit/protocol/index.js';
 import type { ApiResponse } from '../../toolkit/rpc/server/index.js';
 
 /** A refusal for which HTTP has a status of its own. */
@@ -30,7 +30,7 @@ function getStatus(error: DecoraftError): number {
 
 export function formatProblem(error: DecoraftError): string {
   const { code, mayHaveHappened, nextStep } = error;
-  return toJson({
+  const problem = {
     type: `urn:decoraft:error:${code}`,
     title: code,
     status: getStatus(error),
@@ -40,7 +40,8 @@ export function formatProblem(error: DecoraftError): string {
     mayHaveHappened,
     data: selectData(error),
     issues: error.issues,
-  });
+  };
+  return toApiJson(problem, 'mask');
 }
 
 /** All other data is for Decoraft's own client. */

@@ -8,7 +8,7 @@ import {
   withoutRetryAdvice,
 } from '../../toolkit/base/index.js';
 import type { LiveHandle, LiveQuery, LiveSnapshot, Subscription } from '../../toolkit/client/index.js';
-import { toRevealedJson } from '../../toolkit/protocol/index.js';
+import { toApiJson } from '../../toolkit/protocol/index.js';
 import type { ApiResponse, Pass } from '../../toolkit/rpc/server/index.js';
 import type { Caller } from './callers.js';
 import { formatProblem } from './problems.js';
@@ -110,7 +110,7 @@ function toStartedError(error: DecoraftError, { serviceMethod }: StreamOptions):
 
 function formatMessage(message: Message): string {
   const id = message.id === undefined ? '' : `id: ${message.id}\n`;
-  return 'value' in message ? `${id}data: ${toRevealedJson(message.value)}\n\n` : `${id}\n`;
+  return 'value' in message ? `${id}data: ${toApiJson(message.value, 'reveal')}\n\n` : `${id}\n`;
 }
 
 function createEndedError(): DecoraftError {

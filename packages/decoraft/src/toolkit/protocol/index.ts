@@ -228,7 +228,15 @@ export {
   type Signature,
 } from './table-text.js';
 export * from './live-queries.js';
-export { fromJson, fromText, parseEnteredValue, parseValue, toJson, toRevealedJson } from './json-values.js';
+export {
+  fromJson,
+  fromText,
+  parseEnteredValue,
+  parseValue,
+  toApiJson,
+  toJson,
+  toRevealedJson,
+} from './json-values.js';
 export {
   checkEntityKey,
   compareKeys,
@@ -278,6 +286,7 @@ export {
   type ApiTarget,
   createOpenApi,
   getHttpMethods,
+  getScalarKind,
   IDEMPOTENCY_KEY,
   listApiOperations,
   LIST_ENTITIES,

@@ -36,6 +36,35 @@ export function toRevealedJson(value: unknown): string {
   return JSON.stringify(value ?? null, replaceAndReveal);
 }
 
+/**
+ * Like {@link toRevealedJson} or {@link toJson}, for HTTP. The parsers of other languages read each number as the value
+ * that it has here. Commands also call `toJson`, so its own text must stay as it is for old logs.
+ */
+export function toApiJson(value: unknown, secrets: 'reveal' | 'mask'): string {
+  const replaceOthers = secrets === 'reveal' ? replaceAndReveal : replaceAndMask;
+  return JSON.stringify(value ?? null, function (this: Record<string, unknown>, key, part: unknown) {
+    if (typeof part === 'number') return toExactNumber(part);
+    // `toJSON` returns `null` for an invalid date, which Go would read as the year 1.
+    if (part === null && this[key] instanceof Date) return 'Invalid Date';
+    return replaceOthers.call(this, key, part);
+  });
+}
+
+/** The declarations of TypeScript 6, which reads this source for the reference, lack `JSON.rawJSON`. */
+const toRawJson = (text: string): unknown =>
+  (JSON as unknown as { rawJSON(text: string): unknown }).rawJSON(text);
+
+function toExactNumber(value: number): unknown {
+  // Python reads `-0` as the integer 0.
+  if (Object.is(value, -0)) return toRawJson('-0.0');
+  if (Math.abs(value) <= Number.MAX_SAFE_INTEGER) return value;
+  // No JSON number stands for `NaN`.
+  if (Number.isNaN(value)) return 'NaN';
+  if (!Number.isFinite(value)) return toRawJson(value > 0 ? '1e999' : '-1e999');
+  // JavaScript pads 2 ** 60 with zeros, to 1152921504606847000. Python would read that as another, exact integer.
+  return toRawJson(value.toExponential());
+}
+
 function replaceAndMask(this: Record<string, unknown>, key: string, value: unknown): unknown {
   const masked = maskEncodedSecrets(this[key]);
   return typeof masked === 'string' ? masked : replace(masked, value);
@@ -260,7 +289,8 @@ function fromPrimitive(json: unknown, schema: ConcreteSchema): unknown {
   return typeof json === 'string' ? fromText(json, kind) : json;
 }
 
-const DATE_TEXT = /^((?:\d{4}|[+-]\d{6})-(?:0[1-9]|1[0-2])-(\d\d))(?:T[\d:.]+(?:Z|[+-]\d\d:\d\d))?$/i;
+export const DATE_TEXT =
+  /^((?:\d{4}|[+-]\d{6})-(?:0[1-9]|1[0-2])-(\d\d))(?:[Tt][\d:.]+(?:[Zz]|[+-]\d\d:\d\d))?$/;
 
 /** Returns the text itself if it is not a value of that kind. */
 export function fromText(text: string, kind: string): unknown {

@@ -5,7 +5,7 @@
 import { NEXT_STEP, unreachable } from '../base/index.js';
 import { LIST_KEYS, MAX_LISTED_KEYS } from './entities.js';
 import { isIndex } from './indexes.js';
-import { BIGINT_TEXT } from './json-values.js';
+import { BIGINT_TEXT, DATE_TEXT } from './json-values.js';
 import { MAX_IDEMPOTENCY_KEY_LENGTH } from './keyed-calls.js';
 import {
   type ConcreteSchema,
@@ -104,8 +104,13 @@ const SCALARS = ['string', 'number', 'boolean', 'bigint', 'date', 'bytes'] as co
 
 /** Whether plain text identifies each value. */
 function isScalar(schema: Schema, types: NamedTypes): boolean {
+  return getScalarKind(schema, types) !== undefined;
+}
+
+/** Returns the kind of a parameter that a URL has as plain text, and `undefined` if the URL has JSON. */
+export function getScalarKind(schema: Schema, types: NamedTypes): (typeof SCALARS)[number] | undefined {
   const kinds = new Set(listDefined(schema, types).map(getBaseKind));
-  return kinds.size === 1 && SCALARS.some((kind) => kinds.has(kind));
+  return kinds.size === 1 ? SCALARS.find((kind) => kinds.has(kind)) : undefined;
 }
 
 function listDefined(schema: Schema, types: NamedTypes): readonly ConcreteSchema[] {
@@ -122,11 +127,47 @@ type Json = Readonly<Record<string, unknown>>;
 
 const isObject = ({ kind }: Schema): boolean => kind === 'object' || kind === 'record';
 const toReference = (name: string): Json => ({ $ref: `#/components/schemas/${name}` });
+const getComponentName = ({ $ref }: Json): string | undefined =>
+  ($ref as string | undefined)?.split('/').at(-1);
+const toUnion = (options: readonly Json[]): Json =>
+  options.length > 1 ? { anyOf: options } : (options[0] ?? { not: {} });
 
+const NULL = { type: 'null' };
 const STRING = { type: 'string' };
+/** Without a format, generators for Go choose 32 bits. */
+const NUMBER = { type: 'number', format: 'double' };
 /** Accepted in place of the text of a `bigint`. */
-const SAFE_INTEGER = { type: 'integer', minimum: Number.MIN_SAFE_INTEGER, maximum: Number.MAX_SAFE_INTEGER };
+const SAFE_INTEGER = {
+  type: 'integer',
+  format: 'int64',
+  minimum: Number.MIN_SAFE_INTEGER,
+  maximum: Number.MAX_SAFE_INTEGER,
+};
+const DATE = { type: 'string', format: 'date-time' };
+/** A date that generated clients leave as text. */
+const DATE_AS_TEXT = {
+  type: 'string',
+  pattern: DATE_TEXT.source,
+  description: 'A date and time (RFC 3339).',
+};
 const JSON_TYPE = 'application/json';
+
+/** Whether a schema allows text that may look like a date without being one. */
+function allowsOtherText(option: Json): boolean {
+  if (Object.keys(option).length === 0) return true;
+  return option !== DATE && option['type'] === 'string' && !('enum' in option);
+}
+
+/**
+ * Literals of one type become an `enum`, for which generators have a type. A single literal does too: in a union or a
+ * tuple, Python's client raises an error for each value that differs from a `const`.
+ */
+function describeLiterals(type: string, values: readonly unknown[]): Json {
+  if (type !== 'number') return { type, enum: values };
+  if (values.every(Number.isSafeInteger)) return { ...NUMBER, enum: values };
+  // Python's generator drops each operation that has an `enum` with a fraction, but it does not look into `not`.
+  return { ...NUMBER, description: `One of ${values.join(', ')}.`, not: { not: { enum: values } } };
+}
 
 /** Returns a regular expression for a template, or for the keys of an index signature for numbers. */
 function toPattern(schema: Schema): string {
@@ -149,7 +190,7 @@ const PROBLEM: Json = {
   properties: {
     type: STRING,
     title: STRING,
-    status: { type: 'integer' },
+    status: { type: 'integer', format: 'int32' },
     detail: STRING,
     // No enum: generated clients must accept the codes of later releases.
     code: { ...STRING, examples: /* @__PURE__ */ Object.keys(NEXT_STEP) },
@@ -209,6 +250,8 @@ class TargetDescriber {
   readonly #components = new Map<string, string>();
   /** Objects are described later, because a chain of them may be longer than the stack allows. */
   readonly #objects = new Map<string, Schema>();
+  /** The Go names of the components that an `x-go-type` mentions. Options of the generator must not change them. */
+  readonly #goNames = new Map<string, string>();
 
   constructor(target: ApiTarget, schemas: Map<string, Json>) {
     this.#target = target;
@@ -228,6 +271,8 @@ class TargetDescriber {
       },
     );
     for (const [component, schema] of this.#objects) this.#schemas.set(component, this.#describe(schema));
+    for (const [component, goName] of this.#goNames)
+      this.#schemas.set(component, { ...this.#schemas.get(component), 'x-go-name': goName });
     if (kind !== 'entities') return paths;
     const range = LIST_KEYS.parameters.map((each) => ({ name: each.name, in: 'query', schema: KEY_TEXT }));
     const list = this.#describePath({ ...LIST_ENTITIES, name: 'listEntities', parameters: [] }, range);
@@ -238,6 +283,7 @@ class TargetDescriber {
     const { name, types } = this.#target;
     const args = listArguments(operation);
     const header = HEADERS[operation.kind];
+    const responses = this.#describeResponses(operation);
     const methods = getHttpMethods(operation, types).map((method, at) => {
       const inQuery = method === 'GET' ? args.map((each) => this.#describeInQuery(each)) : [];
       const described = {
@@ -246,7 +292,7 @@ class TargetDescriber {
         description: operation.description,
         parameters: [...given, ...inQuery, ...(header ? [header] : [])],
         ...(method === 'POST' && args.length > 0 && { requestBody: this.#describeBody(args) }),
-        responses: this.#describeResponses(operation),
+        responses,
       };
       return [method.toLowerCase(), described];
     });
@@ -272,14 +318,58 @@ class TargetDescriber {
     const schema = this.#describe(result);
     // OpenAPI 3.2 has `itemSchema`, but generators lose the types of such documents.
     const stream = { 'text/event-stream': { schema: STRING, 'x-data-schema': schema } };
-    const single = { [JSON_TYPE]: { schema } };
-    const isLive = kind === 'qry' && !(name === 'result' && isWorkflow(this.#target));
-    const success =
-      kind === 'sub' || kind === 'stream'
-        ? { description: 'Server-sent events. Needs `Accept: text/event-stream`.', content: stream }
-        : { description: 'The result.', content: isLive ? { ...single, ...stream } : single };
     const problem = { 'application/problem+json': { schema: toReference('Problem') } };
-    return { 200: success, default: { description: 'An error.', content: problem } };
+    const failure = { description: 'An error.', content: problem };
+    if (kind === 'sub' || kind === 'stream') {
+      const description = 'Server-sent events. Needs `Accept: text/event-stream`.';
+      return { 200: { description, content: stream }, default: failure };
+    }
+    const single = { [JSON_TYPE]: { schema: this.#describeResult(name, schema) } };
+    const isLive = kind === 'qry' && !(name === 'result' && isWorkflow(this.#target));
+    const content = isLive ? { ...single, ...stream } : single;
+    return { 200: { description: 'The result.', content }, default: failure };
+  }
+
+  /** Gives a result that may be `null` a pointer type in Go. oapi-codegen would read `null` as `0` or `""`. */
+  #describeResult(operation: string, schema: Json): Json {
+    const options = (this.#resolve(schema)['anyOf'] ?? []) as readonly Json[];
+    if (!options.includes(NULL)) return schema;
+    const value = toUnion(options.filter((option) => option !== NULL));
+    let component = getComponentName(value);
+    if (component === undefined) {
+      component = this.#addComponent(`${operation} result`);
+      this.#schemas.set(component, value);
+    }
+    const goName = component.replace(/^\d/, 'N$&');
+    this.#goNames.set(component, goName);
+    return { anyOf: [toReference(component), NULL], 'x-go-type': `*${goName}` };
+  }
+
+  /** Returns the component that a schema refers to, if that is already described. Otherwise returns the schema. */
+  #resolve(schema: Json): Json {
+    const component = this.#schemas.get(getComponentName(schema) ?? '');
+    return component && Object.keys(component).length > 0 ? this.#resolve(component) : schema;
+  }
+
+  /** Flattens unions, also those with a name. */
+  #listOptions(schema: Json): readonly Json[] {
+    const resolved = this.#resolve(schema);
+    const options = resolved['anyOf'] as readonly Json[] | undefined;
+    return options?.flatMap((option) => this.#listOptions(option)) ?? [resolved === DATE ? DATE : schema];
+  }
+
+  /**
+   * Takes the options of a union, or the elements of a tuple. Python's generator tries all their types on each value,
+   * so it would turn the key `'20300101'` of a `Map<string, Date>` into a date. Such parts get dates as text.
+   */
+  #keepTextFromDates(parts: readonly Json[]): readonly Json[] {
+    const options = parts.map((part) => this.#listOptions(part));
+    if (!options.flat().some((option) => allowsOtherText(this.#resolve(option)))) return parts;
+    return options.map((each, at) =>
+      each.includes(DATE)
+        ? toUnion(each.map((option) => (option === DATE ? DATE_AS_TEXT : option)))
+        : parts[at]!,
+    );
   }
 
   /** @param aliases The named types that contain the schema without an object in between. */
@@ -291,15 +381,16 @@ class TargetDescriber {
     switch (schema.kind) {
       case 'void':
       case 'null':
-        return { type: 'null' };
+        return NULL;
       case 'boolean':
-      case 'number':
       case 'string':
         return { type: schema.kind };
+      case 'number':
+        return NUMBER;
       case 'bigint':
         return { anyOf: [{ ...STRING, pattern: BIGINT_TEXT.source }, SAFE_INTEGER] };
       case 'date':
-        return { ...STRING, format: 'date-time' };
+        return DATE;
       case 'secret':
         return { ...STRING, format: 'password' };
       case 'bytes':
@@ -336,18 +427,18 @@ class TargetDescriber {
 
   #describeTuple(tuple: TupleSchema, aliases: readonly string[]): Json {
     const { elements, rest, trailing = [] } = tuple;
-    const prefixItems = elements.map((_, at) =>
-      this.#describe(getElementSchema(tuple, at, elements.length)!, aliases),
-    );
+    const parts = this.#keepTextFromDates([
+      ...elements.map((_, at) => this.#describe(getElementSchema(tuple, at, elements.length)!, aliases)),
+      // JSON Schema cannot count positions from the end.
+      ...(rest ? [this.#describeUnion([rest, ...trailing], aliases)] : []),
+    ]);
+    const prefixItems = parts.slice(0, elements.length);
     const fixed = [...elements, ...trailing.map((schema) => ({ schema, optional: false }))];
     return {
       type: 'array',
       ...(elements.length > 0 && { prefixItems }),
       minItems: fixed.findLastIndex((each) => isRequired(each, this.#target.types)) + 1,
-      // JSON Schema cannot count positions from the end.
-      ...(rest
-        ? { items: this.#describeUnion([rest, ...trailing], aliases) }
-        : { items: {}, maxItems: elements.length }),
+      ...(rest ? { items: parts.at(-1) } : { items: {}, maxItems: elements.length }),
     };
   }
 
@@ -358,14 +449,28 @@ class TargetDescriber {
       .map(({ key, value }) => [toPattern(key), this.#describe(value)]);
     return {
       type: 'object',
-      properties: Object.fromEntries(properties.map((each) => [each.name, this.#describe(each.schema)])),
+      properties: Object.fromEntries(properties.map((each) => [each.name, this.#describeProperty(each)])),
       required: properties.filter((each) => isRequired(each, this.#target.types)).map(({ name }) => name),
       ...(patterns.length > 0 && { patternProperties: Object.fromEntries(patterns) }),
       ...(others && { additionalProperties: this.#describe(others.value) }),
     };
   }
 
-  /** Literals of one type become an `enum`, for which generators have a type. */
+  #describeProperty(property: ParameterSchema): Json {
+    const { types } = this.#target;
+    const schema = this.#describe(property.schema);
+    if (property.schema.kind === 'literal' && 'enum' in schema) {
+      // A `const` lets a client write a tag as it is, without a type for its only value.
+      const { enum: values, ...base } = schema;
+      return { ...base, const: (values as readonly unknown[])[0] };
+    }
+    const isNullable = getUnionOptions(property.schema, types).some(
+      ({ kind }) => kind === 'null' || kind === 'void',
+    );
+    // Without `x-omitempty`, a Go client sends `null` for a property that was not set, and so erases a value.
+    return isNullable && !isRequired(property, types) ? { ...schema, 'x-omitempty': true } : schema;
+  }
+
   #describeUnion(options: readonly Schema[], aliases?: readonly string[]): Json {
     const literals = new Map<string, Set<unknown>>();
     const others: Json[] = [];
@@ -377,11 +482,9 @@ class TargetDescriber {
       const value = typeof option.value === 'bigint' ? String(option.value) : option.value;
       literals.set(typeof value, (literals.get(typeof value) ?? new Set()).add(value));
     }
-    const enums = Array.from(literals, ([type, values]) =>
-      values.size === 1 ? { type, const: [...values][0] } : { type, enum: [...values] },
-    );
-    const all = [...new Map([...enums, ...others].map((each) => [JSON.stringify(each), each])).values()];
-    return all.length > 1 ? { anyOf: all } : (all[0] ?? { not: {} });
+    const enums = Array.from(literals, ([type, values]) => describeLiterals(type, [...values]));
+    const all = [...enums, ...this.#keepTextFromDates(others)];
+    return toUnion([...new Map(all.map((each) => [JSON.stringify(each), each])).values()]);
   }
 
   #addType(type: string, aliases: readonly string[]): string {
@@ -393,7 +496,7 @@ class TargetDescriber {
   }
 
   /** Returns a free name: types of different targets may have the same one. */
-  #addComponent(type: string, schema: Schema): string {
+  #addComponent(type: string, schema?: Schema): string {
     const wanted = `${this.#target.name} ${type}`.replaceAll(
       /(?:^|[^a-z\d]+)([a-z\d]?)/gi,
       (_, first: string) => first.toUpperCase(),
@@ -402,7 +505,7 @@ class TargetDescriber {
     for (let number = 2; name === '' || this.#schemas.has(name); number++) name = `${wanted}${number}`;
     // Reserves the name: a type may refer to itself.
     this.#schemas.set(name, {});
-    if (isObject(schema)) this.#objects.set(name, schema);
+    if (schema && isObject(schema)) this.#objects.set(name, schema);
     return name;
   }
 }

@@ -1,6 +1,6 @@
 import { matchesSchema, type Schema } from '../../../src/toolkit/protocol/index.js';
 import { expect, it } from 'vitest';
-import { parseValue, toJson } from '../../../src/toolkit/protocol/json-values.js';
+import { parseValue, toApiJson, toJson } from '../../../src/toolkit/protocol/json-values.js';
 
 const either: Schema = { kind: 'union', options: [{ kind: 'string' }, { kind: 'number' }] };
 
@@ -24,6 +24,17 @@ it.each<[string, Schema]>([
   ['[9007199254740993]', { kind: 'array', element: { kind: 'bigint' } }],
 ])('does not guess a value for "%s"', (text, schema) => {
   expect(matchesSchema(schema, {}, parseValue(text, schema, {}))).toBe(false);
+});
+
+it.each<[unknown, string]>([
+  [Number.MAX_SAFE_INTEGER, '9007199254740991'],
+  [2 ** 60, '1.152921504606847e+18'],
+  [-0, '-0.0'],
+  [Float64Array.of(Infinity, -Infinity), '[1e999,-1e999]'],
+  [NaN, '"NaN"'],
+  [{ at: new Date(NaN), none: null }, '{"at":"Invalid Date","none":null}'],
+])('writes %o for HTTP as %s', (value, text) => {
+  expect([toApiJson(value, 'reveal'), toApiJson(value, 'mask')]).toEqual([text, text]);
 });
 
 it('reads what it prints', () => {
