@@ -27,6 +27,19 @@ jobs:
           cache: npm
       - uses: mamba-org/setup-micromamba@v2
         if: matrix.part == 'stacks' || matrix.part == 'parity'
+      - uses: actions/setup-python@v6
+        if: matrix.part == 'stacks'
+        with:
+          python-version: '3.15'
+      - uses: actions/setup-go@v6
+        if: matrix.part == 'stacks'
+        with:
+          go-version: '1.27'
+      - uses: actions/setup-java@v5
+        if: matrix.part == 'stacks'
+        with:
+          distribution: temurin
+          java-version: 25
       - name: Install promtool
         run: sudo apt-get update -qq && sudo apt-get install -y -qq --no-install-recommends prometheus
       - name: Install Wine

@@ -22,7 +22,7 @@ const whenReady = (node) =>
     120_000,
   );
 
-void test('curl and a generated Python client call a node as the page says', async () => {
+void test('curl and generated clients in Python and Go call a node as the page says', async () => {
   await reader.run(`python3 -m venv ${quote(python)} && pip install --quiet -r ${here('requirements.txt')}`);
   await reader.createProject('visits');
   Object.assign(reader.env, { DECORAFT_ID: 'a', DECORAFT_PEERS: `a=${address}` });
@@ -37,6 +37,7 @@ void test('curl and a generated Python client call a node as the page says', asy
   assert.match(output, /^4(\.0)?$/m);
   assert.doesNotMatch(output, /warning/i);
   await Promise.all([live.waitFor(/^data: 4$/m), events.waitFor(/^data: 1$/m)]);
+  assert.match((await reader.follow('Go')).output, /^5$/m);
 
   const written = reader.read('openapi.json');
   assert.match(written, /Adds visits, and returns the new count/);
@@ -96,6 +97,35 @@ void test('1,000 commands with keys run once each, although the leader is killed
   assert.equal(new Set(results).size, 1_000);
   assert.deepEqual(repeated, results);
   await Promise.all(Array.from(nodes.values(), (node) => node.kill('SIGKILL')));
+});
+
+void test('the extreme values of each type stay unchanged', async (context) => {
+  await reader.run(`cp -r ${here('values')} values && cp oapi-codegen.yaml values`);
+  await reader.run('mv values/mirror.machine.ts.txt src/mirror.machine.ts');
+  await reader.run('mv values/received.ts.txt src/received.ts');
+  await reader.run('npx decoraft generate && npx decoraft generate --openapi values/openapi.json');
+  const node = reader.start('npx tsx src/server.ts', { DECORAFT_DATA: 'values/data' });
+  context.after(() => node.kill());
+  await whenReady(address);
+  const [generateGo] = /^go run .*oapi-codegen.*$/m.exec(reader.blocks('Go').at(-1).code);
+  const clients = {
+    Python: [
+      'openapi-python-client generate --path openapi.json --meta none --output-path mirror_api',
+      'python3 values.py',
+    ],
+    Go: [`${generateGo} && go mod tidy`, 'go run .'],
+    Java: ['mvn -q -B dependency:copy-dependencies -DoutputDirectory=libs', "java -cp 'libs/*' Values.java"],
+  };
+  for (const [language, [prepare, start]] of Object.entries(clients)) {
+    await context.test(language, async () => {
+      // The key of the entity needs percent-encoding.
+      const key = quote(`${language}/ä %2F+?#`);
+      const generated = await reader.run(`(cd values && ${prepare})`);
+      if (language === 'Python') assert.doesNotMatch(generated, /warning/i);
+      await reader.run(`(cd values && ${start} http://${address} ${key})`);
+      await reader.run(`npx tsx src/received.ts ${address} ${key}`);
+    });
+  }
 });
 
 void test('schemathesis finds nothing in the API of the examples', async (context) => {
