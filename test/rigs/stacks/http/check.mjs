@@ -14,6 +14,7 @@ reader.env.PATH = `${python}/bin:${reader.env.PATH}`;
 // Keeps the progress meter of curl out of the output.
 reader.env.CURL_HOME = reader.cwd;
 reader.save('.curlrc', 'silent\nshow-error\n');
+const generateGo = /^go run .*oapi-codegen.*$/m.exec(reader.blocks('Go').at(-1).code)[0];
 
 const whenReady = (node) =>
   until(
@@ -107,7 +108,6 @@ void test('the extreme values of each type stay unchanged', async (context) => {
   const node = reader.start('npx tsx src/server.ts', { DECORAFT_DATA: 'values/data' });
   context.after(() => node.kill());
   await whenReady(address);
-  const [generateGo] = /^go run .*oapi-codegen.*$/m.exec(reader.blocks('Go').at(-1).code);
   const clients = {
     Python: [
       'openapi-python-client generate --path openapi.json --meta none --output-path mirror_api',
@@ -128,13 +128,16 @@ void test('the extreme values of each type stay unchanged', async (context) => {
   }
 });
 
-void test('schemathesis finds nothing in the API of the examples', async (context) => {
+void test('generators and schemathesis find nothing in the API of the examples', async (context) => {
   const node = reader.start(`cd ${quote(join(ROOT, 'test'))} && node --import tsx ${here('examples.ts')}`);
   await node.waitFor(/ready/);
   const generated = await reader.run(
     `openapi-python-client generate --url http://${address}/api/openapi.json`,
   );
   assert.doesNotMatch(generated, /warning/i);
+  reader.save('examples/openapi.json', await (await fetch(`http://${address}/api/openapi.json`)).text());
+  reader.save('examples/oapi-codegen.yaml', reader.read('oapi-codegen.yaml').replace('main', 'examples'));
+  await reader.run(`(cd examples && go mod init examples && ${generateGo} && go mod tidy && go vet)`);
   const output = await reader.run(
     `schemathesis --config-file ${here('schemathesis.toml')} run http://${address}/api/openapi.json`,
   );

@@ -330,7 +330,7 @@ class TargetDescriber {
     return { 200: { description: 'The result.', content }, default: failure };
   }
 
-  /** Gives a result that may be `null` a pointer type in Go. oapi-codegen would read `null` as `0` or `""`. */
+  /** Makes a result that may be `null` a pointer in Go. oapi-codegen would read `null` as `0` or `""`. */
   #describeResult(operation: string, schema: Json): Json {
     const options = (this.#resolve(schema)['anyOf'] ?? []) as readonly Json[];
     if (!options.includes(NULL)) return schema;
