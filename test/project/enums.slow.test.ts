@@ -49,7 +49,7 @@ it('refuses to renumber an enum for timers, messages, events and runs, and repor
   project.write({ 'src/action.ts': 'export enum Action { Unlock, Lock }' });
   const output = await project.decoraft('generate', 1);
   const refused = Array.from(output.matchAll(/(?:enum-renumbered|called-service-changed) +(\w+\.\w+)/g));
-  expect(refused.map(([, subject]) => subject).toSorted()).toEqual([
+  expect(refused.map(([, subject]) => subject!).toSorted()).toEqual([
     'Door.byMessage',
     'Door.byStep',
     'Door.byTimer',

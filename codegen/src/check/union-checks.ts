@@ -135,7 +135,8 @@ class UnionSearch {
         ({ name, schema }) => schema.kind !== 'void' && meant.properties.every((own) => own.name !== name),
       );
       if (additional) {
-        const [small, large] = [this.#describe(meant), this.#describe(other)];
+        const small = this.#describe(meant);
+        const large = this.#describe(other);
         return `${path} may be ${small} or ${large}, and no tag tells them apart: a value that you return as ${small} would keep its ${additional.name}`;
       }
     }
@@ -183,7 +184,8 @@ function mayShareValue(one: ConcreteSchema, other: ConcreteSchema): boolean {
   if (one.kind === 'literal') return matchesSchema(other, {}, one.value);
   if (other.kind === 'literal') return matchesSchema(one, {}, other.value);
   if (one.kind !== 'template' || other.kind !== 'template') return true;
-  const [start, otherStart] = [one.texts[0]!, other.texts[0]!];
+  const [start = ''] = one.texts;
+  const [otherStart = ''] = other.texts;
   return start.startsWith(otherStart) || otherStart.startsWith(start);
 }
 

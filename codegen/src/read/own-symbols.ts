@@ -23,11 +23,13 @@ export function isOwnDeclaration(declaration: ts.Node): boolean {
 
 /** Whether a node lies within `declare module 'decoraft'`, or such a block for another entry point. */
 export function isInAmbientDecoraft(node: ts.Node): boolean {
-  const isAmbientDecoraft = (outer: ts.Node): boolean =>
-    ts.isModuleDeclaration(outer) &&
-    ts.isStringLiteral(outer.name) &&
-    outer.name.text.split('/')[0] === PACKAGE;
   return ts.findAncestor(node, isAmbientDecoraft) !== undefined;
+}
+
+function isAmbientDecoraft(node: ts.Node): boolean {
+  return (
+    ts.isModuleDeclaration(node) && ts.isStringLiteral(node.name) && node.name.text.split('/')[0] === PACKAGE
+  );
 }
 
 /** Returns the root of the package that contains `directory`, if that package is Decoraft. */

@@ -41,8 +41,8 @@ export class PlotGroup {
   constructor(user?: LoggedPrincipal) {
     this.#user = user;
     this.#append(this.replica.upgrades.createFirstProposal());
-    const opened = this.#append({ kind: 'open-session', timeoutMs: 5_000 }, user);
-    this.#session = getOpenedSession(opened, decodeValue);
+    const outcome = this.#append({ kind: 'open-session', timeoutMs: 5_000 }, user);
+    this.#session = getOpenedSession({ index: this.replica.appliedIndex, outcome }, decodeValue);
   }
 
   get lines(): readonly string[] {

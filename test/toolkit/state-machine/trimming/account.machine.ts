@@ -1,13 +1,5 @@
 import { cmd, event, index, qry, ref, StateMachine, sub, type Unchecked } from 'decoraft';
-import {
-  type Card,
-  type Closed,
-  createCard,
-  createClosed,
-  createUser,
-  NameTaken,
-  type Profile,
-} from './user.js';
+import { type Card, Closed, createCard, createUser, NameTaken, type Profile } from './user.js';
 
 /** The methods that return `unknown` show what their own code has received. */
 export class Account extends StateMachine {
@@ -72,9 +64,9 @@ export class Account extends StateMachine {
     throw new NameTaken(this.user);
   }
 
-  /** @throws {Closed} See {@link Closed}. */
+  /** @throws {Closed} */
   @cmd reopen(): void {
-    throw createClosed(this.user);
+    throw Object.assign(new Closed('closed'), { data: this.user });
   }
 
   @cmd claimSilently(): void {

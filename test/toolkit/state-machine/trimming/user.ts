@@ -31,5 +31,3 @@ export class NameTaken extends Error {
 export class Closed extends Error {
   readonly code = 'closed';
 }
-
-export const createClosed = (user: User): Closed => Object.assign(new Closed('closed'), { data: user });

@@ -20,7 +20,7 @@ it('before version 4, the ID of a lease is its index, whatever the offset', () =
   const offset = new IndexOffset();
   offset.found(1, Date.UTC(2030, 0));
   expect(offset.getSessionId(7, false, THIRD)).toBe(7);
-  expect(offset.getSessionId(7, false, FOURTH)).toBeGreaterThan(7 + offset.value);
+  expect(offset.getSessionId(7, false, FOURTH)).toBe(7 + offset.value);
 });
 
 it('IDs rise, and one that a lagging leader has predicted never belongs to an earlier session', async () => {
@@ -34,9 +34,12 @@ it('IDs rise, and one that a lagging leader has predicted never belongs to an ea
       for (const [at, entry] of log.entries()) {
         for (let later = at; later < log.length; later++)
           predicted[later]!.add(offset.getSessionId(later + 1, false, semantics));
-        if (entry === 'switch') semantics = FOURTH;
+        if (entry === 'switch') {
+          semantics = FOURTH;
+          offset.switchTo(semantics, at + 1);
+        }
         if (typeof entry === 'number')
-          offset.raise(at + 1, at + 1 + offset.value + entry, semantics.sessions.idMargin);
+          offset.raise(at + 1, at + 1 + offset.value + entry, semantics.sessions.minOffsetStep);
         if (entry !== 'open') continue;
         const id = offset.getSessionId(at + 1, false, semantics);
         expect(id).toBeGreaterThan(opened.at(-1) ?? 0);

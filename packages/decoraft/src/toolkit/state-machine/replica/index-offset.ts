@@ -55,17 +55,22 @@ export class IndexOffset {
    *
    * A leader predicts that ID before the earlier entries are applied, and one of those may activate other semantics or
    * raise the offset. The ID that it has predicted must then belong to no session. So each such change moves the IDs by
-   * at least `idMargin`, which exceeds the entries that can be pending.
+   * at least `minOffsetStep`.
    */
   getSessionId(index: number, isBrief: boolean | undefined, { sessions }: Semantics): SessionId {
-    if (sessions.idMargin === 0) return toSessionId(index, isBrief);
+    if (!sessions.offsetsIds) return toSessionId(index, isBrief);
     const reserved = FIRST_RESERVED_SESSION_ID + (index % RESERVED_SESSION_IDS);
-    return toSessionId(Math.min(index + this.value + sessions.idMargin, reserved), isBrief);
+    return toSessionId(Math.min(index + this.value, reserved), isBrief);
   }
 
   /** Must be called for the entry that first activates a group's machines. No command can precede it. */
   found(index: number, timeMs: number): void {
     if (index < MIN_INDEX_JUMP) this.raise(index, getIndexJump(timeMs - INDEX_EPOCH_MS));
+  }
+
+  /** Must be called for an entry that activates other semantics. An earlier import may have left a small offset. */
+  switchTo({ sessions: { minOffsetStep } }: Semantics, index: number): void {
+    if (this.value > 0) this.raise(index, index + minOffsetStep);
   }
 
   /**

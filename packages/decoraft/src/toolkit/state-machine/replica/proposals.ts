@@ -103,8 +103,11 @@ function* activate(state: ReplicaState, proposal: UpgradeMachinesProposal, index
   const isFirst = state.machines.activations.semanticsVersion === undefined;
   yield* state.upgrades.activate(proposal, index, state.time);
   if (isFirst && state.semantics.founding.offsetsIndexes) state.indexOffset.found(index, state.time);
-  // The old length of a turn has decided which work waits. A restored replica would decide that with the new length.
-  if (state.semantics !== semanticsBefore) state.quotas.beginAllTurns();
+  if (state.semantics !== semanticsBefore) {
+    state.indexOffset.switchTo(state.semantics, index);
+    // The old length of a turn has decided which work waits. A restored replica would decide that with the new length.
+    state.quotas.beginAllTurns();
+  }
   state.messages.wakeAll();
 }
 

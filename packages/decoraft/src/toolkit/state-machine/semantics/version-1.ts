@@ -41,11 +41,10 @@ export const VERSION_1 = {
     maxEndedTickets: 4_096,
     /** See `protocol/brief-sessions.ts`. */
     mayBeBrief: false,
-    /**
-     * Makes the IDs of sessions follow the indexes that programs see, at this distance, so that no ID returns after an
-     * import. With 0, they follow the log's own indexes. See `IndexOffset.getSessionId`.
-     */
-    idMargin: 0,
+    /** Whether IDs include the index offset, so that none returns after an import. See `IndexOffset.getSessionId`. */
+    offsetsIds: false,
+    /** The least distance by which a change of that offset moves the IDs. It exceeds the entries that can be pending. */
+    minOffsetStep: 0,
   },
 
   timers: {

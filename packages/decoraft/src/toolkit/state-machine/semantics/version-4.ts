@@ -5,6 +5,6 @@ export const VERSION_4: typeof VERSION_3 = {
   ...VERSION_3,
   version: 4,
   events: { ...VERSION_3.events, areWalked: true },
-  sessions: { ...VERSION_3.sessions, idMargin: 1e9 },
+  sessions: { ...VERSION_3.sessions, offsetsIds: true, minOffsetStep: 1e9 },
   workflows: { ...VERSION_3.workflows, resumesAfterLateOutcome: true },
 };

@@ -56,7 +56,7 @@ export function createPositionsTable(core: ReplicaCore): GroupTable<DumpedPositi
       const statuses = compare(rows);
       for (const { index } of core.features.ownership.hasNeighbours ? [] : rows) {
         const shown = Math.min(Math.ceil(index) || 0, MAX_IMPORTED_INDEX);
-        core.indexOffset.raise(core.commands.index, shown, core.semantics.sessions.idMargin);
+        core.indexOffset.raise(core.commands.index, shown, core.semantics.sessions.minOffsetStep);
       }
       return statuses;
     },
