@@ -73,7 +73,7 @@ async function measureSessions(address: string, sample: () => Promise<Sample>) {
   const write = (at: number): Promise<unknown> => {
     const acknowledged = Math.floor(at / SESSIONS);
     const origin = {
-      session: sessions[at % SESSIONS],
+      session: sessions.at(at % SESSIONS)!,
       sequence: acknowledged + 1,
       acknowledged,
     };

@@ -102,8 +102,8 @@ export const ACCEPTED_WORK: readonly Mutation[] = [
     name: 'room: an upgrade wakes no letter',
     test: 'test/toolkit/state-machine/messages/messages.test.ts',
     file: `${MACHINE}/replica/proposals.ts`,
-    find: 'beginAllTurns();\n  state.messages.wakeAll();',
-    replace: 'beginAllTurns();',
+    find: 'beginAllTurns();\n  }\n  state.messages.wakeAll();',
+    replace: 'beginAllTurns();\n  }',
   },
   {
     name: 'a message whose receiver throws is dropped',

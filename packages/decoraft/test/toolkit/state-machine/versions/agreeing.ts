@@ -48,13 +48,28 @@ export function command(operation: string, ...args: unknown[]): Proposal {
   };
 }
 
+/** These tests name a session by the index of its entry. Its ID also has the offset, if the group had one by then. */
+export function findSession(replica: Replica, index: SessionId): SessionId {
+  return replica.sessions.get(index) ? index : ((index + replica.indexOffset.value) as SessionId);
+}
+
+function withSessionId(replica: Replica, proposal: Proposal): Proposal {
+  if (proposal.kind === 'close-session')
+    return { ...proposal, session: findSession(replica, proposal.session) };
+  if (!('origin' in proposal)) return proposal;
+  return {
+    ...proposal,
+    origin: { ...proposal.origin, session: findSession(replica, proposal.origin.session) },
+  };
+}
+
 /** Applies the next entry of a log to a replica. */
 export function apply(replica: Replica, proposal: Proposal, time?: number): Applied {
   const index = replica.appliedIndex + 1;
   return replica.apply({
     index,
     term: 1,
-    data: encodeTimestampedProposal(time ?? index * 10, encodeProposal(proposal)),
+    data: encodeTimestampedProposal(time ?? index * 10, encodeProposal(withSessionId(replica, proposal))),
   });
 }
 

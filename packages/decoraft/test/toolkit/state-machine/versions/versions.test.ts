@@ -16,17 +16,18 @@ import {
 } from '../../../../src/toolkit/state-machine/index.js';
 import { call, jsonCodec } from '../fixtures.js';
 import {
-  add,
   activate,
   activated,
+  add,
   apply,
   applyAll,
   command,
-  OPEN,
   createReplica,
+  findSession,
+  getSum,
+  OPEN,
   said,
   session,
-  getSum,
 } from './agreeing.js';
 import {
   DoublingLedger,
@@ -46,7 +47,7 @@ describe('a group switches to another version at one entry', () => {
     const log = [activate(new FirstLedger(), true), OPEN, add(3), add(4)];
     const [second, third] = [createReplica(new SecondLedger()), createReplica(new ThirdLedger())];
     for (const replica of [second, third])
-      expect(applyAll(replica, log).map(said)).toEqual([undefined, undefined, 3, 7]);
+      expect(applyAll(replica, log).map(said)).toEqual([undefined, findSession(replica, session), 3, 7]);
     expect(second.stateHash()).toBe(third.stateHash());
     const named = add(5, 'ann');
     expect(said(apply(second, named))).toBe('InvalidArgument: ledger.add takes 1 argument(s), got 2');
@@ -115,7 +116,9 @@ describe('a group switches to another version at one entry', () => {
       5_001,
     );
     expect(
-      [...replica.subscriptions.ofSession(2 as typeof session)].flatMap(({ pending }) => [...pending]),
+      [...replica.subscriptions.ofSession(findSession(replica, session))].flatMap(({ pending }) => [
+        ...pending,
+      ]),
     ).toHaveLength(1);
     apply(replica, { kind: 'close-session', session: 2 as typeof session }, 5_002);
     const [registered] = [...replica.machines.registered()];
