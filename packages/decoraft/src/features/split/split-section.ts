@@ -1,7 +1,9 @@
 /** The state of a split in snapshots. */
 import { concatBytes } from '../../toolkit/base/index.js';
-import { canonicalEncode } from '../../toolkit/protocol/index.js';
+import { canonicalEncode, isBriefSession } from '../../toolkit/protocol/index.js';
+import { readShownIndex } from '../../toolkit/state-machine/replica/index-offset.js';
 import {
+  assertUncorrupted,
   createSection,
   decodeSectionHead,
   readSection,
@@ -34,6 +36,12 @@ export function createSplitSection(
     save() {
       const state = getState();
       return state && toSaved(state);
+    },
+    verify(saved, snapshot) {
+      // Only the sessions of a child have the indexes of another log.
+      const last = saved?.parent ? 0 : (snapshot.sessions.findLast(({ id }) => !isBriefSession(id))?.id ?? 0);
+      const shown = readShownIndex(snapshot);
+      assertUncorrupted(last <= shown, `session ${last} is out of order or above ${shown}`);
     },
     restore: (saved) => replace(saved ? fromSaved(saved) : createSplitState()),
     convertForRestore: toRestored,

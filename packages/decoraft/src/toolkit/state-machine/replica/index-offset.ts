@@ -9,7 +9,7 @@
  * A restored log and the child of a split begin at a high index, and need no offset. Logs depend on each number here.
  */
 import { type SessionId, toSessionId } from '../../protocol/index.js';
-import { createSection, type Section } from '../sections/sections.js';
+import { createSection, decodeSectionHead, type Section, type SectionContext } from '../sections/sections.js';
 import type { Semantics } from '../semantics/versions.js';
 
 /** More entries than any group writes. Only the log of a founded group has lower indexes. */
@@ -35,9 +35,19 @@ interface Start {
   readonly shown: number;
 }
 
+const SECTION = 'index-offset';
+
+const getOffset = (start: Start | null | undefined): number => (start ? start.shown - start.index : 0);
+
+/** Returns the index that programs see for the last entry of a snapshot. No lease in it has a higher ID. */
+export function readShownIndex({ index, sections }: SectionContext): number {
+  const head = sections.get(SECTION);
+  return index + getOffset(head && (decodeSectionHead(head) as Start | null));
+}
+
 export class IndexOffset {
   readonly section: Section = createSection<Start | null>({
-    name: 'index-offset',
+    name: SECTION,
     save: () => this.#start,
     restore: (start) => (this.#start = start ?? undefined),
     // The offset only stays if the old group was ahead of the clock.
@@ -47,7 +57,7 @@ export class IndexOffset {
   #start: Start | undefined;
 
   get value(): number {
-    return this.#start ? this.#start.shown - this.#start.index : 0;
+    return getOffset(this.#start);
   }
 
   /**

@@ -48,6 +48,8 @@ interface DataSection<State> {
   readonly name: string;
   /** Returns `undefined` for the initial state. Maps and Sets lose their order, so return arrays. */
   save(): State | undefined;
+  /** Throws if the state does not fit the rest of the snapshot. */
+  verify?(state: State | undefined, snapshot: SectionContext): void;
   /** Must not throw. */
   restore(state: State | undefined): void;
   /** See {@link Section.convertForRestore}. */
@@ -65,8 +67,9 @@ export function createSection<State>(section: DataSection<State>): Section {
       const state = section.save();
       return state === undefined ? undefined : { head: canonicalEncode(state) };
     },
-    decode(data) {
+    decode(data, snapshot) {
       const state = data && decode(data.head);
+      section.verify?.(state, snapshot);
       return () => section.restore(state);
     },
     convertForRestore: (head, index) =>
