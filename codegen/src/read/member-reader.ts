@@ -102,7 +102,8 @@ export class MemberReader implements PublicMemberReader {
       traits: getTraits(node),
       ...(signature ?? NO_SIGNATURE),
       resultPosition: this.#locate(getResultNode(node) ?? node),
-      ...readErrors(call ? undefined : comment, types, this.#locate),
+      // The event of a machine runs no code that could throw, but that of a service has `admit`.
+      ...readErrors(call && owner.kind !== 'service' ? undefined : comment, types, this.#locate),
       inputs: (Node.isMethodDeclaration(node) ? node.getDecorators() : [])
         .filter((decorator) => this.#findDecoratorName(decorator))
         .flatMap((decorator) => readInputs(decorator, owner.createReader, this.#locate)),

@@ -9,7 +9,7 @@ import { renderHook } from '../../support/render-hook.js';
 import { createAppClient } from './generated/client.js';
 import { Rooms } from './generated/operations.js';
 import type { Move } from './rooms.service.js';
-import { createFreezer, getCode, startRooms } from './support.js';
+import { createFreezer, createSlowLink, getCode, startRooms } from './support.js';
 
 const move = (x: number, note?: string): Move => ({ user: 'server', x, ...(note && { note }) });
 const range = (length: number) => Array.from({ length }, (_, at) => at);
@@ -239,6 +239,37 @@ describe('a slow subscriber', () => {
     for (let number = 0; number < count; number++) rooms.onGuarded('a').notify(number + 0.5);
     await world.pass(waitMs);
     expect(rooms.present.size).toBe(0);
+  });
+
+  it('is not mistaken for the transfer of a large event, which still precedes the gap of a later one', async () => {
+    const { open, rooms, world } = await startRooms();
+    const seen: unknown[] = [];
+    const client = await open('backend', { transport: createSlowLink(world, 250) });
+    const stop = await world.during(client.onMoved('a', ({ x }) => seen.push(x)));
+    stop.onGap(({ code }) => seen.push(code));
+    const image = 'x'.repeat(1_000_000);
+    rooms.onMoved('a').notify(move(1, image));
+    await world.until('the first image has arrived', () => seen.length === 1);
+    rooms.onMoved('a').notify(move(2, image));
+    rooms.onMoved('a').notify(move(3));
+    await world.until('the gap is reported', () => seen.length === 3);
+    expect(seen).toEqual([1, 2, 'SubscriptionOverflow']);
+  });
+
+  it.each([
+    { events: 'one event', count: 1 },
+    { events: 'several batches', count: 900 },
+  ])('is not mistaken for a pause of the server after $events', async ({ count }) => {
+    const { open, pause, rooms, world } = await startRooms();
+    const seen: number[][] = [];
+    for (const user of range(40)) {
+      const own = (seen[user] = [] as number[]);
+      await world.during((await open(`${user}`)).onMoved('a', ({ x }) => own.push(x)));
+    }
+    for (const x of range(count)) rooms.onMoved('a').notify(move(x, 'x'.repeat(200)));
+    pause(3_000);
+    await world.pass(100);
+    expect(seen).toEqual(range(40).map(() => range(count)));
   });
 
   it('is not mistaken for a clock that drifts', async () => {

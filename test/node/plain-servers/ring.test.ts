@@ -19,7 +19,7 @@ async function start(members: 'joined' | 'online') {
     await world.pass(100);
     return { ...served, member };
   };
-  return { world, ring, join };
+  return { world, cluster, ring, join };
 }
 
 it('calls and subscriptions follow the owner of their key, and others stay', async () => {
@@ -68,4 +68,20 @@ it('a subscription follows a member that returns at another address', async () =
   await world.during(before.member.close());
   const after = await join('only', 'new:1');
   expect([before.countStreams(), after.countStreams()]).toEqual([0, 1]);
+});
+
+it('a callback on a server subscribes again while no node is connected', async () => {
+  const { cluster, world } = await start('online');
+  const { rooms } = await serveRooms(world, 'rooms:1');
+  const seen: unknown[] = [];
+  const client = createAppClient(cluster.node('rooms:1')).rooms;
+  const stop = await world.during(client.onMoved('a', ({ x }) => seen.push(x)));
+  stop.onGap(() => seen.push('gap'));
+  await world.stopNode('a');
+  await world.until('no node is connected', () => cluster.status === 'reconnecting');
+  world.network.sever('rooms:1');
+  await world.until('the gap is reported', () => seen.length > 0);
+  rooms.onMoved('a').notify({ user: 'ada', x: 1 });
+  await world.pass(20);
+  expect(seen).toEqual(['gap', 1]);
 });

@@ -14,6 +14,7 @@ export class Rooms extends RpcService {
   /** The users whose subscriptions to `onGuarded` have not ended. */
   readonly present = new Set<string>();
   decide: (room: string, user: string) => Verdict | Promise<Verdict> = () => true;
+  open: () => AsyncIterable<Uint8Array> | Promise<AsyncIterable<Uint8Array>> = async function* () {};
   work: () => Promise<void> = async () => {};
 
   @sub({ roles: ['*'] }) onMoved = event<(room: string) => Move>();
@@ -34,6 +35,21 @@ export class Rooms extends RpcService {
 
   @rpc async *count(to: number): AsyncGenerator<number> {
     for (let number = 1; number <= to; number++) yield number;
+  }
+
+  @rpc download(): AsyncIterable<Uint8Array> {
+    return this.open() as AsyncIterable<Uint8Array>;
+  }
+
+  /** Returns the number of parts that it has read. */
+  @rpc async upload(maxParts: number, parts: AsyncIterable<Uint8Array>): Promise<number> {
+    let count = 0;
+    if (maxParts > 0) for await (const _ of parts) if (++count === maxParts) break;
+    return count;
+  }
+
+  @rpc async *echo(maxParts: number, parts: AsyncIterable<Uint8Array>): AsyncGenerator<number> {
+    yield await this.upload(maxParts, parts);
   }
 
   @rpc async sum(values: AsyncIterable<number>): Promise<number> {

@@ -34,12 +34,20 @@ export async function serveRooms(world: VirtualCluster, address: string, options
 export async function startRooms(options = {}) {
   const world = new VirtualCluster();
   onTestFinished(() => world.close());
+  let pausedMs = 0;
+  const { clock } = world;
+  const readMs = clock.monotonicMs.bind(clock);
+  /** Lets time pass while no code runs, as during a long computation. */
+  const pause = (durationMs: number): void => {
+    pausedMs += durationMs;
+    clock.monotonicMs = () => readMs() + pausedMs;
+  };
   const served = await serveRooms(world, 'rooms:1', options);
   const open = async (token: string, more: ConnectOptions = {}) => {
     const cluster = await world.connect({ token, ...more }, ['rooms:1']);
     return Object.assign(createAppClient(cluster).rooms, { connection: cluster });
   };
-  return { ...served, world, open };
+  return { ...served, world, open, pause };
 }
 
 /** A dialer whose process can be frozen: it then reads no message. */
@@ -62,6 +70,21 @@ export function createFreezer(network: Dialer) {
     for (const deliver of messages) deliver();
   };
   return { transport, freeze: () => void (held = []), thaw };
+}
+
+/** A dialer whose messages from the server need time by their size. */
+export function createSlowLink({ clock, network }: VirtualCluster, bytesPerMs: number): Dialer {
+  let freeMs = 0;
+  return {
+    dial(address, events, options) {
+      const message = (bytes: Uint8Array): void => {
+        const copy = bytes.slice();
+        freeMs = Math.max(freeMs, clock.monotonicMs()) + bytes.length / bytesPerMs;
+        clock.after(freeMs - clock.monotonicMs(), () => events.message(copy));
+      };
+      return network.dial(address, { ...events, message }, options);
+    },
+  };
 }
 
 export const getCode = (work: Promise<unknown>) =>

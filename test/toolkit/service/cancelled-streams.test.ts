@@ -423,3 +423,43 @@ it('many cancelled streams leave no calls, subscriptions or memory', { tags: 'sl
   // The heap grows by about 2 MB, for 10,000 streams as for 30,000.
   expect(grownBytes).toBeLessThan(4_000_000);
 });
+
+it('each listener that a stream has added can tell its end', async () => {
+  const { backend, counter, feed, open } = await start();
+  const ends: Record<string, unknown> = {};
+  feed.onFollow = async function* () {
+    const { list } = TrackerClient.entities(backend, 'trackers').get('team');
+    const rows = createLiveList(list, { source: 'rows', by: 'newest' }, { limit: 2 });
+    rows.subscribe(({ error, status }) => (ends['list'] = [status, error?.code]));
+    counter.live.current().subscribe(({ error, status }) => (ends['query'] = [status, error?.code]));
+    const stop = await counter.onChanged(() => {});
+    void stop.ended.then((reason) => (ends['callback'] = [stop.status.kind, reason?.code]));
+    const observer = await Observer.open(backend);
+    void observer.ended.then((reason) => (ends['observer'] = reason?.code));
+    yield* counter.onChanged();
+  };
+  const cancel = await open();
+  expect(ends).toEqual({ list: ['live', undefined], query: ['live', undefined] });
+  await cancel();
+  expect(ends).toEqual({
+    list: ['failed', 'Cancelled'],
+    query: ['failed', 'Cancelled'],
+    callback: ['ended', 'Cancelled'],
+    observer: 'Cancelled',
+  });
+});
+
+it('what the admit of an event opens outlives that subscriber, unless it has the signal of the context', async () => {
+  const { cluster, counter, feed, page } = await start();
+  const seen = { shared: [] as unknown[], own: [] as unknown[] };
+  feed.onRun = async () => {
+    counter.live.current().subscribe(({ value }) => seen.shared.push(value));
+    await counter.with({ signal: feed['context'].signal }).onChanged((value) => seen.own.push(value));
+  };
+  const stop = await cluster.during(new FeedClient(page, 'feed').onNews(() => {}));
+  await cluster.during(stop());
+  await cluster.pass(100);
+  await cluster.during(counter.add(5));
+  await cluster.pass(100);
+  expect(seen).toEqual({ shared: [0, 5], own: [] });
+});

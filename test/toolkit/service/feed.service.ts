@@ -1,4 +1,4 @@
-import { rpc, RpcService } from 'decoraft';
+import { event, rpc, RpcService, sub } from 'decoraft';
 
 /** Methods whose bodies a test provides. */
 export class Feed extends RpcService {
@@ -8,6 +8,8 @@ export class Feed extends RpcService {
   runCount = 0;
   onFollow: () => AsyncIterable<unknown> = async function* () {};
   onRun: () => Promise<unknown> = async () => {};
+
+  @sub onNews = event<() => number>({ admit: () => this.onRun().then(() => true) });
 
   @rpc follow(): AsyncIterable<number> {
     this.runCount += 1;

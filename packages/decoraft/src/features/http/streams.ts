@@ -54,7 +54,8 @@ export interface StreamOptions {
 export async function openStream(options: StreamOptions): Promise<ApiResponse> {
   const { caller, clock, ended } = options;
   const stopping = new AbortController();
-  const stop = (): void => stopping.abort();
+  // The first read of a stream may reject with this reason, which then becomes the response.
+  const stop = (): void => stopping.abort(toStartedError(createEndedError(), options));
   if (ended.aborted || caller.hasEnded) throw createEndedError();
   const source = options.open(stopping.signal);
   caller.streams.add(stop);
@@ -65,7 +66,7 @@ export async function openStream(options: StreamOptions): Promise<ApiResponse> {
   });
   const reader = new TimedReader(source, clock);
   const first = await reader.read(options.openMs);
-  if (stopping.signal.aborted) throw toStartedError(createEndedError(), options);
+  stopping.signal.throwIfAborted();
   return { status: 200, headers: HEADERS, body: format(first, reader, options, stopping.signal) };
 }
 

@@ -27,7 +27,8 @@ export class Ending {
 
   /** Must be called at most once. */
   report(reason: DecoraftError | undefined): void {
-    if (reason && !this.#isAwaited) this.#cluster.warn(this.#warning, reason);
+    // Each call of a streaming method ends what it has opened with `Cancelled`, so that is no fault.
+    if (reason && reason.code !== 'Cancelled' && !this.#isAwaited) this.#cluster.warn(this.#warning, reason);
     this.#reason.resolve(reason);
   }
 }

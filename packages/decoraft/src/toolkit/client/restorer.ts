@@ -19,6 +19,8 @@ import type { RetryPorts } from './connection/retry.js';
 export interface Declaration {
   /** Names it in warnings: `member ada`. */
   readonly what: string;
+  /** Whether it lives on one particular server, so that it can be restored while no node is connected. */
+  readonly isDirect?: boolean | undefined;
   /**
    * Registers it again. After a temporary error, this function is called again, so it must tolerate an earlier
    * attempt with an unknown outcome. Any other error ends the declaration.
@@ -84,6 +86,8 @@ export class Restorer {
   readonly #slots = new Semaphore(MAX_ATTEMPTS_IN_FLIGHT);
   /** Set while an attempt could only fail, because no node is connected or the user is logged out. */
   #offline: PromiseWithResolvers<void> | undefined;
+  /** Set while the user is logged out. */
+  #loggedOut: PromiseWithResolvers<void> | undefined;
   #isClosing = false;
 
   constructor(options: RestorerOptions) {
@@ -104,13 +108,9 @@ export class Restorer {
 
   /** Must be called for each status of the connection. */
   handleStatus(status: ConnectionStatus): void {
-    if (status === 'reconnecting' || status === 'unauthenticated') {
-      this.#offline ??= Promise.withResolvers();
-      return;
-    }
-    this.#offline?.resolve();
-    this.#offline = undefined;
-    if (status === 'connected') return;
+    this.#loggedOut = updateGate(this.#loggedOut, status === 'unauthenticated');
+    this.#offline = updateGate(this.#offline, status === 'reconnecting' || status === 'unauthenticated');
+    if (this.#offline || status === 'connected') return;
     // A draining connection accepts no calls, but still delivers the events of its subscriptions.
     this.#isClosing = true;
     for (const entry of status === 'closed' ? this.#entries : this.#restoring) this.#end(entry, undefined);
@@ -143,7 +143,7 @@ export class Restorer {
     let failures = 0;
     this.#restoring.add(entry);
     while (entry.isLost && !signal.aborted) {
-      await this.#offline?.promise;
+      await (entry.declaration.isDirect ? this.#loggedOut : this.#offline)?.promise;
       try {
         await this.#runInSlot(() => this.#attempt(entry, signal));
       } catch (thrown) {
@@ -188,6 +188,16 @@ export class Restorer {
     entry.lifetime?.abort(new DecoraftError('Cancelled', `${entry.declaration.what} has ended`));
     return true;
   }
+}
+
+/** Returns the gate while attempts must wait. Otherwise lets the waiting ones continue. */
+function updateGate(
+  gate: PromiseWithResolvers<void> | undefined,
+  isClosed: boolean,
+): PromiseWithResolvers<void> | undefined {
+  if (isClosed) return gate ?? Promise.withResolvers();
+  gate?.resolve();
+  return undefined;
 }
 
 /** Whether a later call of the same user may succeed after this error, in a new session if necessary. */

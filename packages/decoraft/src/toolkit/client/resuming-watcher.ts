@@ -19,7 +19,7 @@ export interface WatchedState<Event> extends WatchedEvents<Event> {
   apply(event: Event): void;
   /** Called when {@link ResumingWatcher.isCurrent} changes after `open` has resolved, except at the end. */
   onCurrentChanged?(isCurrent: boolean): void;
-  /** Like `Declaration.onEnd`. Also called with `undefined` if `signal` aborts, but not after `close`. */
+  /** Like `Declaration.onEnd`. Also called if `signal` aborts or the running stream ends, but not after `close`. */
   onEnd(reason: DecoraftError | undefined): void;
 }
 
@@ -47,13 +47,16 @@ export class ResumingWatcher<Event> {
     const events = await watcher.#subscribe(options);
     watcher.#declared = cluster.declare({
       what: state.what,
+      isDirect: state.isDirect,
       restore: (ended) => watcher.#restore(ended),
       onEnd: (reason) => watcher.#end(reason),
     });
     watcher.#wasCurrent = events.status.kind === 'live';
     // This loop must not make a cancelled method look idle while it still works.
     void runOutsideStream(() => watcher.#follow(events));
-    watcher.#removeAbortListener = onAbort(options.signal, () => watcher.#end(undefined));
+    // Only the end of a stream has a reason. The application knows when it aborts its own signal.
+    const getReason = () => (state.signal ? undefined : (options.signal!.reason as DecoraftError));
+    watcher.#removeAbortListener = onAbort(options.signal, () => watcher.#end(getReason()));
     return watcher;
   }
 

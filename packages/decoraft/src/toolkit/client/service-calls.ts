@@ -5,15 +5,19 @@ import {
   DecoraftError,
   getDetail,
   hasCode,
+  holdBackErrors,
+  isCausedByClosing,
   type Logger,
-  type StopListening,
   onAbort,
+  OwnedStreams,
   type Resolvers,
+  type StopListening,
   waitForItem,
+  wasReleased,
   withoutRetryAdvice,
   withTimeout,
 } from '../base/index.js';
-import { type ArgumentsEncoder, type Contract, decodeEventBatch } from '../protocol/index.js';
+import { type ArgumentsEncoder, type Contract } from '../protocol/index.js';
 import { decodeValue, isBuiltInService, serviceId } from '../rpc/index.js';
 import { settleWith, takeAbortReason } from './connection/call-tracker.js';
 import {
@@ -29,7 +33,7 @@ import { type CallOptions, checkCallOptions, DEFAULT_TIMEOUT_MS } from './connec
 import { withStreamSignal } from './connection/stream-signal.js';
 import type { Unsubscribe, WatchedEvents } from './events/callbacks.js';
 import type { ClientSubscription } from './events/subscription.js';
-import { EventFeed } from './service-events.js';
+import { decodeReceivedBatch, EventFeed } from './service-events.js';
 
 /** The name under which a service is registered, with its ID if it has a custom one. */
 export type ServiceName = string | { readonly name: string; readonly id: number };
@@ -45,7 +49,7 @@ export interface ServiceCall {
   readonly contract?: Contract | undefined;
   /** The generated encoder of the arguments; without one they are sent as MessagePack. */
   readonly encode?: ArgumentsEncoder | undefined;
-  /** The stream sent by the caller, if the method takes one. Iterated once per call. */
+  /** The stream sent by the caller, if the method takes one. A stream of Node.js or of the web is closed with the call. */
   readonly source?: AsyncIterable<unknown>;
 }
 
@@ -83,6 +87,7 @@ export interface ServerLocator {
 /** The part of `Cluster` that subscriptions need. */
 interface CallbackHost {
   readonly logger: Logger | undefined;
+  warn(message: string, err: unknown): void;
   listenTo<Event>(events: WatchedEvents<Event>, listener: (event: Event) => unknown): Promise<Unsubscribe>;
 }
 
@@ -120,17 +125,32 @@ export class ServiceCalls implements ServiceCaller {
   }
 
   call(call: ServiceCall, options: CallOptions = {}): Promise<unknown> {
+    if ('source' in call) return this.#callWithSource(call, options);
     return this.#options.run(createRequest('service', call, options), (request, resolvers, epoch) =>
       this.#call(call, request, resolvers, epoch.ended),
     );
+  }
+
+  /** The streams outlast each attempt, also one that an interceptor repeats. An interceptor may pass another stream. */
+  #callWithSource(call: ServiceCall, options: CallOptions): Promise<unknown> {
+    const streams = new OwnedStreams();
+    streams.add(call.source);
+    const result = this.#options.run(createRequest('service', call, options), (request, resolvers, epoch) => {
+      streams.add(request.source);
+      this.#call(call, request, resolvers, epoch.ended);
+    });
+    return result.finally(streams.release);
   }
 
   stream(given: ServiceCall, ownOptions: CallOptions = {}): AsyncIterable<unknown> {
     // The call is only sent when a loop starts, and the caller may have changed its objects by then.
     const call = { ...given, args: copyData(given.args) };
     const options = withStreamSignal(ownOptions);
-    const begin: ServiceStreamOptions['begin'] = (ended, endAtReset) =>
+    // A stream may fail before the first loop.
+    holdBackErrors(call.source);
+    const begin: ServiceStreamOptions['begin'] = (ended, endAtReset, streams) =>
       this.#options.run(createRequest('stream', call, options), (request, resolvers, epoch) => {
+        streams.add(request.source);
         endAtReset(epoch.ended);
         const { signal: requestSignal } = request.options;
         // An interceptor may have set another signal.
@@ -154,7 +174,11 @@ export class ServiceCalls implements ServiceCaller {
     // The callback subscribes again after a gap, and the caller may have changed its objects by then.
     const call = { ...given, args: copyData(given.args) };
     const subscribe = (more: CallOptions) => this.#subscribe(call, { ...options, ...more });
-    return this.cluster.listenTo({ what: describeCall(call), signal: options.signal, subscribe }, listener);
+    const isDirect = this.#options.locator !== undefined;
+    return this.cluster.listenTo(
+      { what: describeCall(call), signal: options.signal, isDirect, subscribe },
+      listener,
+    );
   }
 
   #subscribe(call: ServiceCall, options: CallOptions): ClientSubscription {
@@ -164,7 +188,7 @@ export class ServiceCalls implements ServiceCaller {
       checkCallOptions(options);
       return this.#options.run(createRequest('subscription', call, others), (request, resolvers, epoch) => {
         const { timeoutMs = DEFAULT_TIMEOUT_MS } = request.options;
-        const open = (ended: AbortSignal) => this.#stream(call, request, ended, decodeEventBatch);
+        const open = (ended: AbortSignal) => this.#stream(call, request, ended, decodeReceivedBatch);
         settleWith(resolvers, feed.start({ open, reset: epoch.ended, timeoutMs }));
       });
     };
@@ -198,7 +222,7 @@ export class ServiceCalls implements ServiceCaller {
     const isRepeatable = request.kind === 'subscription';
     const { metadata } = request.options;
     const timeoutMs = isRepeatable ? Infinity : (request.options.timeoutMs ?? Infinity);
-    const source = createSource(call, request, signal);
+    const source = createSource(this.#options, call, request, signal);
     try {
       const deadlineMs = clock.monotonicMs() + timeoutMs;
       const args = encodeArguments(call, request);
@@ -295,6 +319,7 @@ function toServiceError(thrown: unknown, call: ServiceCall, isRepeatable = false
 class ArgumentStream {
   /** Whether an attempt has requested an item. Until then, the stream can be offered again. */
   isRead = false;
+  readonly #cluster: CallbackHost;
   readonly #call: ServiceCall;
   readonly #source: AsyncIterable<unknown>;
   readonly #ended: AbortSignal;
@@ -303,15 +328,20 @@ class ArgumentStream {
 
   /**
    * @param ended No item is sent after this signal has aborted.
-   * @throws DecoraftError `InvalidArgument` unless `source` is an async iterable.
+   * @throws DecoraftError `InvalidArgument` unless `source` is an async iterable that no earlier call has closed.
    */
-  constructor(call: ServiceCall, source: unknown, ended: AbortSignal) {
+  constructor(cluster: CallbackHost, call: ServiceCall, source: unknown, ended: AbortSignal) {
     if (!isAsyncIterable(source)) {
       throw new DecoraftError(
         'InvalidArgument',
         `${describeCall(call)} takes a stream: pass an AsyncIterable, for example the result of an async generator function`,
       );
     }
+    if (wasReleased(source)) {
+      const problem = 'an earlier call has closed this stream; open a new one for each call';
+      throw new DecoraftError('InvalidArgument', `${describeCall(call)}: ${problem}`);
+    }
+    this.#cluster = cluster;
     this.#call = call;
     this.#source = source;
     this.#ended = ended;
@@ -345,10 +375,21 @@ class ArgumentStream {
   }
 
   async *#recordErrors(): AsyncGenerator<unknown, void> {
+    // An error while an item is out comes from the closing of the stream, after the call has ended.
+    let isItemOut = false;
     try {
-      yield* this.#source;
+      for await (const item of this.#source) {
+        isItemOut = true;
+        yield item;
+        isItemOut = false;
+      }
     } catch (reason) {
-      this.#thrown = { reason };
+      if (!isItemOut) this.#thrown = { reason };
+      else if (!isCausedByClosing(reason))
+        this.#cluster.warn(
+          `${describeCall(this.#call)}: the sent stream failed after its call had ended`,
+          reason,
+        );
       throw reason;
     }
   }
@@ -368,13 +409,18 @@ interface ServiceStreamOptions {
    * Makes the call and returns its items; aborting `ended` ends them. Calls `endAtReset` with a signal that
    * aborts when the connection's user or cluster changes.
    */
-  readonly begin: (ended: AbortSignal, endAtReset: (reset: AbortSignal) => void) => Promise<unknown>;
+  readonly begin: (
+    ended: AbortSignal,
+    endAtReset: (reset: AbortSignal) => void,
+    streams: OwnedStreams,
+  ) => Promise<unknown>;
 }
 
 /** Iterates over the items of a service's stream. The call is made when the first item is requested. */
 class ServiceStream implements AsyncIterator<unknown, undefined> {
   readonly #options: ServiceStreamOptions;
   readonly #ended = new AbortController();
+  readonly #streams = new OwnedStreams();
   #items: Promise<AsyncIterator<unknown>> | undefined;
   #hasEnded = false;
   #removeListeners: (() => void)[] = [];
@@ -382,6 +428,7 @@ class ServiceStream implements AsyncIterator<unknown, undefined> {
 
   constructor(options: ServiceStreamOptions) {
     this.#options = options;
+    this.#streams.add(options.call.source);
   }
 
   async next(): Promise<IteratorResult<unknown, undefined>> {
@@ -418,19 +465,27 @@ class ServiceStream implements AsyncIterator<unknown, undefined> {
     const { begin, call, closed, signal } = this.#options;
     signal?.throwIfAborted();
     this.#removeListeners = [onAbort(closed, this.#end), onAbort(signal, this.#end)];
-    const items = await begin(this.#ended.signal, (reset) => {
-      this.#reset = reset;
-      if (!this.#hasEnded) this.#removeListeners.push(onAbort(reset, this.#end));
-    });
+    const items = await begin(
+      this.#ended.signal,
+      (reset) => {
+        this.#reset = reset;
+        if (!this.#hasEnded) this.#removeListeners.push(onAbort(reset, this.#end));
+      },
+      this.#streams,
+    );
     if (isAsyncIterable(items)) return items[Symbol.asyncIterator]();
     const message = `${describeCall(call)}: an interceptor must return an AsyncIterable for a stream`;
     throw new DecoraftError('InvalidArgument', message);
   }
 
-  readonly #end = (): void => this.#ended.abort();
+  readonly #end = (): void => {
+    this.#ended.abort();
+    this.#streams.release();
+  };
 
   #finish(): void {
     this.#hasEnded = true;
+    this.#streams.release();
     for (const removeListener of this.#removeListeners) removeListener();
   }
 
@@ -474,7 +529,7 @@ class UnaryCall implements Resolvers<Uint8Array> {
     this.#request = request;
     this.#resolvers = resolvers;
     this.#reset = reset;
-    this.#source = createSource(call, request, reset);
+    this.#source = createSource(options, call, request, reset);
     this.#args = encodeArguments(call, request);
     this.#ids = getServiceIds(call);
     // Sending a stream may take any length of time.
@@ -572,11 +627,12 @@ function createRequest(kind: ClientRequest['kind'], call: ServiceCall, options: 
 }
 
 function createSource(
+  { cluster }: ServiceCallsOptions,
   call: ServiceCall,
   { source }: ClientRequest,
   ended: AbortSignal,
 ): ArgumentStream | undefined {
-  return 'source' in call ? new ArgumentStream(call, source, ended) : undefined;
+  return 'source' in call ? new ArgumentStream(cluster, call, source, ended) : undefined;
 }
 
 interface RoutedStreamOptions<Item> {

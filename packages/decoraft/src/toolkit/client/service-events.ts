@@ -2,11 +2,12 @@
 import { amendError, DecoraftError, onAbort, sleep, type StopListening, withTimeout } from '../base/index.js';
 import {
   createSlowSubscriberError,
+  decodeEventBatch,
   type EventBatch,
   MAX_EVENT_DELAY_MS,
   type SubscriptionId,
 } from '../protocol/index.js';
-import { decodeValue } from '../rpc/index.js';
+import { decodeValue, getTransferMs } from '../rpc/index.js';
 import { isSignal } from './connection/options.js';
 import {
   ClientSubscription,
@@ -36,9 +37,20 @@ interface TimedEvent extends QueuedEvent {
   readonly dueMs: number;
 }
 
+interface ReceivedBatch extends EventBatch {
+  /** The time of the batch's own transfer, during which it has waited for nothing. */
+  readonly transferMs: number;
+}
+
+/** @throws MalformedBytes */
+export function decodeReceivedBatch(payload: Uint8Array): ReceivedBatch {
+  const { timeMs, values } = decodeEventBatch(payload);
+  return { timeMs, values, transferMs: getTransferMs(payload) };
+}
+
 interface Attempt {
   /** Requests the stream, which must end when the signal aborts. */
-  readonly open: (ended: AbortSignal) => Promise<AsyncIterable<EventBatch>>;
+  readonly open: (ended: AbortSignal) => Promise<AsyncIterable<ReceivedBatch>>;
   /** Aborts when the connection's user or cluster changes: see `Epoch.ended`. */
   readonly reset: AbortSignal;
   /** Limits the wait for the server's confirmation. */
@@ -74,7 +86,7 @@ export class EventFeed implements SubscriptionFeed {
       ended.abort(new DecoraftError('Cancelled', `the subscription to ${what} has ended`));
     };
     void subscription.ended.then(stop);
-    const confirm = async (): Promise<AsyncIterable<EventBatch>> => {
+    const confirm = async (): Promise<AsyncIterable<ReceivedBatch>> => {
       const batches = await open(ended.signal);
       const requestedMs = clock.monotonicMs();
       const first = await batches[Symbol.asyncIterator]().next();
@@ -111,14 +123,16 @@ export class EventFeed implements SubscriptionFeed {
   }
 
   /** Reads without waiting for the consumer, so that a backlog is always visible here. Never rejects. */
-  async #follow(batches: AsyncIterable<EventBatch>): Promise<void> {
+  async #follow(batches: AsyncIterable<ReceivedBatch>): Promise<void> {
     const { clock, what } = this.#options;
     const { subscription } = this;
     try {
       for await (const batch of batches) {
-        const dueMs = this.#measure(batch);
-        // Also check the oldest unread event, or a consumer that has stopped could hold 1,024 large events.
-        this.#assertInTime((subscription.oldestUnread as TimedEvent | undefined)?.dueMs ?? dueMs);
+        const dueMs = this.#measure(batch) + batch.transferMs;
+        // Check the oldest unread event, or a consumer that has stopped could hold 1,024 large events.
+        this.#assertInTime((subscription.oldestUnread as TimedEvent | undefined)?.dueMs ?? Infinity);
+        // The unread events are still in time, such as a large one behind which this batch has waited.
+        if (clock.monotonicMs() > dueMs) return subscription.end(createSlowSubscriberError(what));
         for (const value of batch.values) {
           // A burst can fill the queue even for a fast consumer, so let the consumer run before failing.
           if (subscription.unreadCount >= MAX_UNREAD_EVENTS) await sleep(clock, 0);

@@ -10,7 +10,7 @@ import { ByteReader, ByteWriter, DecoraftError } from '../base/index.js';
 export const MAX_EVENT_DELAY_MS = 2_000;
 
 export interface EventBatch {
-  /** The monotonic time of the server at the first event, in milliseconds. */
+  /** The monotonic time of the server at the first event, in milliseconds, plus the pauses of the server since then. */
   readonly timeMs: number;
   /** The encoded values, in the order of their `notify`. */
   readonly values: readonly Uint8Array[];

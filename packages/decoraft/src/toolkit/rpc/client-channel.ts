@@ -318,7 +318,7 @@ export class ClientChannel implements Channel, ChannelLoad {
     };
     try {
       const whole = isPart(message)
-        ? this.#parts.add(message, this.#options.limits.maxMessageBytes)
+        ? this.#parts.add(message, this.#options.limits.maxMessageBytes, this.#receivedMs)
         : message;
       if (whole) readFrames(whole, handle, this.#received);
       if (fillsPart(message.length) && this.#parts.isPongDue(this.#receivedMs))

@@ -88,3 +88,4 @@ export {
 } from './websocket-dialer.js';
 export { createNoTimeError, getMaxWaitMs, LONG_SLICE_MS, type WorkScheduler } from './work-scheduler.js';
 export { isPart, PartJoiner } from './parts.js';
+export { getTransferMs } from './parts.js';

@@ -11,6 +11,12 @@ const HEADER_BYTES = 13;
 const CONTENT_BYTES = PART_BYTES - HEADER_BYTES;
 const PONG_INTERVAL_MS = 250;
 
+/** For each message that has arrived in parts, by its memory: the time from its first part to its last. */
+const transferTimes = /* @__PURE__ */ new WeakMap<ArrayBufferLike, number>();
+
+/** Returns the milliseconds that the message with this payload has needed to arrive; 0 if it was not split. */
+export const getTransferMs = ({ buffer }: Uint8Array): number => transferTimes.get(buffer) ?? 0;
+
 export function isPart(message: Uint8Array): boolean {
   return message[LENGTH_BYTES] === PART_KIND;
 }
@@ -103,6 +109,7 @@ export class PartSender {
 export class PartJoiner {
   readonly #contents: Uint8Array[] = [];
   #totalBytes = 0;
+  #startedMs = 0;
   #pongMs = -Infinity;
 
   /** The bytes of the incomplete message. */
@@ -110,8 +117,12 @@ export class PartJoiner {
     return this.#contents.length * CONTENT_BYTES;
   }
 
-  /** Returns the whole message after its last part. Throws MalformedBytes, also if a part was lost. */
-  add(part: Uint8Array, maxMessageBytes: number): Uint8Array | undefined {
+  /**
+   * Returns the whole message after its last part. Throws MalformedBytes, also if a part was lost.
+   *
+   * @param nowMs The monotonic time, for {@link getTransferMs}.
+   */
+  add(part: Uint8Array, maxMessageBytes: number, nowMs = 0): Uint8Array | undefined {
     const reader = new ByteReader(part);
     const length = reader.u32();
     reader.u8();
@@ -119,7 +130,10 @@ export class PartJoiner {
     const offset = reader.u32();
     if (totalBytes > maxMessageBytes)
       throw new MalformedBytes(`a message of ${totalBytes} bytes exceeds the limit of ${maxMessageBytes}`);
-    if (offset === 0) this.#totalBytes = totalBytes;
+    if (offset === 0) {
+      this.#totalBytes = totalBytes;
+      this.#startedMs = nowMs;
+    }
     const expected = this.#contents.length * CONTENT_BYTES;
     if (offset !== expected || totalBytes !== this.#totalBytes)
       throw new MalformedBytes(`expected the part at ${expected}; check for a proxy that loses messages`);
@@ -128,7 +142,10 @@ export class PartJoiner {
     if (reader.remaining !== bytes || length !== part.length - LENGTH_BYTES)
       throw new MalformedBytes(`the part at ${offset} of ${totalBytes} must have ${bytes} bytes`);
     this.#contents.push(reader.raw(bytes));
-    return offset + bytes < totalBytes ? undefined : concatBytes(this.#contents.splice(0));
+    if (offset + bytes < totalBytes) return undefined;
+    const whole = concatBytes(this.#contents.splice(0));
+    if (nowMs > this.#startedMs) transferTimes.set(whole.buffer, nowMs - this.#startedMs);
+    return whole;
   }
 
   /** Drops the incomplete message. */

@@ -123,6 +123,8 @@ export interface StreamSenderPort {
    * ended.
    */
   whenWritable(): Promise<void> | undefined;
+  /** Receives an error of the items that occurs after the stream has ended, such as that of a `finally`. Must not throw. */
+  onLateError?(thrown: unknown): void;
 }
 
 /**
@@ -167,7 +169,9 @@ export class StreamSender {
       this.#iterator = iterator;
       await new Promise<void>((resolve, reject) => {
         this.#onClosed = resolve;
-        this.#pump(iterator).then(resolve, reject);
+        this.#pump(iterator).then(resolve, (thrown: unknown) =>
+          this.#isStopped ? resolve(this.#port.onLateError?.(thrown)) : reject(thrown),
+        );
       });
     } catch (thrown) {
       this.#close();
@@ -194,7 +198,7 @@ export class StreamSender {
     const iterator = this.#iterator;
     this.#iterator = undefined;
     if (!iterator?.return) return;
-    this.#closing = this.#runInContext?.(() => closeIterator(iterator)).then(this.#onClosed);
+    this.#closing = this.#runInContext?.(() => closeIterator(iterator, this.#port)).then(this.#onClosed);
   }
 
   async #pump(iterator: AsyncIterator<Uint8Array>): Promise<void> {
@@ -230,10 +234,10 @@ export class StreamSender {
   }
 }
 
-async function closeIterator(iterator: AsyncIterator<Uint8Array>): Promise<void> {
+async function closeIterator(iterator: AsyncIterator<Uint8Array>, port: StreamSenderPort): Promise<void> {
   try {
     await iterator.return?.();
-  } catch {
-    // The stream has ended already, so its error has no receiver.
+  } catch (thrown) {
+    port.onLateError?.(thrown);
   }
 }

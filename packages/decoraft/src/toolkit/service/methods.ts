@@ -4,11 +4,14 @@ import {
   contextVariable,
   DecoraftError,
   findSecrets,
+  findStreamScope,
   getErrorMessage,
   getErrorMessageWithoutCode,
   hasCode,
   InputLimit,
   isThenable,
+  onAbort,
+  OwnedStreams,
   readSecret,
   RevealedSecrets,
   unreachable,
@@ -220,11 +223,12 @@ function encodeStreamItems(
   args: readonly unknown[],
   context: CallContext,
 ): AsyncIterable<Uint8Array> {
+  const received = ownUntilEnd(items);
   return {
     [Symbol.asyncIterator]: () => {
       const { service } = procedure;
       let iterator: AsyncIterator<unknown> | undefined;
-      const opened = Promise.resolve(items).then((iterable) => (iterator = getIterator(procedure, iterable)));
+      const opened = received.then((iterable) => (iterator = getIterator(procedure, iterable)));
       // Bind the context once, because setting it for each item costs more than encoding the item.
       const requestItem = runInCall(service, context, () => bindToAsyncContext(() => iterator!.next()));
       // Avoid an unhandled rejection: the first `next` reports the failure, but may wait long for credit or the socket.
@@ -244,14 +248,35 @@ function encodeStreamItems(
           return { done: false, value: encodeResult(procedure, result.value) };
         },
         async return() {
-          const own = await opened;
-          // An iterator without `return` cannot be stopped, so wait until it has produced its pending item.
-          await runInCall(service, context, () => (own.return ? own.return() : pending));
+          // `next` reports the errors of the method itself, and of a pending item.
+          const own = await opened.catch(() => undefined);
+          try {
+            // An iterator without `return` cannot be stopped, so wait until it has produced its pending item.
+            await runInCall(service, context, () =>
+              own?.return ? own.return() : pending?.catch(() => undefined),
+            );
+          } catch (thrown) {
+            throw maskError(thrown, args, context);
+          }
           return { done: true, value: undefined };
         },
       };
     },
   };
+}
+
+/** Takes over the result of a streaming method at once, because the scheduler or an interceptor may delay its first read. */
+function ownUntilEnd(result: unknown): Promise<unknown> {
+  const streams = new OwnedStreams();
+  onAbort(findStreamScope()?.signal, streams.release);
+  streams.add(result);
+  const received = Promise.resolve(result);
+  // The first read reports a rejection.
+  received.then(
+    (iterable) => streams.add(iterable),
+    () => undefined,
+  );
+  return received;
 }
 
 function getIterator({ where }: Procedure, iterable: unknown): AsyncIterator<unknown> {

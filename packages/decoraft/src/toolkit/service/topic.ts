@@ -5,16 +5,19 @@
  * event is encoded and kept once, and the garbage collector frees a batch when the last subscriber has passed it.
  *
  * No user pays for that memory, because all subscribers share it. Instead, a subscriber that is too far behind is
- * dropped, so a topic only holds the events of the last few seconds.
+ * dropped, so a topic only holds the events of the last few seconds. A pause of this process delays all subscribers, and
+ * is not their backlog. So each pause makes the waiting batches younger.
  */
 import type { Timer } from '../base/index.js';
-import { encodeEventBatch, MAX_EVENT_DELAY_MS } from '../protocol/index.js';
+import { decodeEventBatch, encodeEventBatch, MAX_EVENT_DELAY_MS } from '../protocol/index.js';
 import type { CallContext } from '../rpc/index.js';
 
 /** A batch takes no event that would make it larger than this, unless it is empty. */
 const BATCH_BYTES = 65_536;
 /** A subscriber that lags by more bytes than this is dropped, however recent the events are. */
 const MAX_BEHIND_BYTES = 16 << 20;
+/** The interval of the checks for slow subscribers. If one is later than this again, the process has paused. */
+const REVIEW_MS = 250;
 /** Subscribers are woken in groups, so that the scheduler can interrupt the work for a large topic. */
 const WAKE_COUNT = 16;
 /** The `WorkScheduler` queues the waking of subscribers under this kind. */
@@ -23,10 +26,11 @@ const DELIVERY = 'events of services';
 class Batch {
   /** The size of all earlier events of the topic. */
   readonly startBytes: number;
-  timeMs = 0;
+  /** The time of its first event, without the pauses until then. See `Topic.#pausedMs`. */
+  runningMs = 0;
   values: Uint8Array[] = [];
   /** Set once the batch takes no more events. */
-  sealed: { readonly payload: Uint8Array; readonly next: Batch } | undefined;
+  sealed: { payload: Uint8Array; pausedMs: number; readonly next: Batch } | undefined;
 
   constructor(startBytes: number) {
     this.startBytes = startBytes;
@@ -54,6 +58,10 @@ export class Topic {
   #isWakePlanned = false;
   /** The timer of the next check for slow subscribers. Set while a subscriber may have unread events. */
   #review: Timer | undefined;
+  /** The sum of the pauses of this process while a review was planned. */
+  #pausedMs = 0;
+  /** The last monotonic time at which this topic has seen the process run. */
+  #seenMs = 0;
 
   constructor(server: CallContext['server']) {
     this.#server = server;
@@ -80,7 +88,7 @@ export class Topic {
     if (isFull && !this.#newest.isEmpty) this.#seal();
     if (isFull) this.#dropSlow();
     if (this.isEmpty) return;
-    if (this.#newest.isEmpty) this.#newest.timeMs = this.#server.clock.monotonicMs();
+    if (this.#newest.isEmpty) this.#newest.runningMs = this.#readRunningMs();
     this.#newest.values.push(value);
     this.#totalBytes += value.length;
     this.#planWake();
@@ -91,15 +99,37 @@ export class Topic {
   take(subscriber: Subscriber): Uint8Array | undefined {
     const batch = this.#nextBatches.get(subscriber)!;
     if (batch.isEmpty) return void this.#waiting.add(subscriber);
-    const { next, payload } = batch.sealed ?? this.#seal();
-    this.#nextBatches.set(subscriber, next);
-    return payload;
+    this.#readRunningMs();
+    const sealed = batch.sealed ?? this.#seal();
+    if (sealed.pausedMs !== this.#pausedMs) {
+      sealed.payload = this.#encode(batch, decodeEventBatch(sealed.payload).values);
+      sealed.pausedMs = this.#pausedMs;
+    }
+    this.#nextBatches.set(subscriber, sealed.next);
+    return sealed.payload;
+  }
+
+  /** Returns the monotonic time without the pauses, and notes a pause that has just ended. */
+  #readRunningMs(): number {
+    const nowMs = this.#server.clock.monotonicMs();
+    const unseenMs = nowMs - this.#seenMs;
+    if (this.#review && unseenMs > 2 * REVIEW_MS) this.#pausedMs += unseenMs - REVIEW_MS;
+    this.#seenMs = nowMs;
+    return nowMs - this.#pausedMs;
+  }
+
+  #encode({ runningMs }: Batch, values: readonly Uint8Array[]): Uint8Array {
+    return encodeEventBatch({ timeMs: runningMs + this.#pausedMs, values });
   }
 
   #seal(): NonNullable<Batch['sealed']> {
     const batch = this.#newest;
     this.#newest = new Batch(this.#totalBytes);
-    batch.sealed = { payload: encodeEventBatch(batch), next: this.#newest };
+    batch.sealed = {
+      payload: this.#encode(batch, batch.values),
+      pausedMs: this.#pausedMs,
+      next: this.#newest,
+    };
     batch.values = [];
     return batch.sealed;
   }
@@ -127,17 +157,17 @@ export class Topic {
   }
 
   #planReview(): void {
-    this.#review ??= this.#server.clock.after(MAX_EVENT_DELAY_MS, () => {
-      this.#review = undefined;
+    this.#review ??= this.#server.clock.after(REVIEW_MS, () => {
       this.#dropSlow();
+      this.#review = undefined;
       if (this.#nextBatches.values().some(({ isEmpty }) => !isEmpty)) this.#planReview();
     });
   }
 
   #dropSlow(): void {
-    const oldestMs = this.#server.clock.monotonicMs() - MAX_EVENT_DELAY_MS;
-    for (const [subscriber, { isEmpty, startBytes, timeMs }] of this.#nextBatches) {
-      const isSlow = timeMs < oldestMs || this.#totalBytes - startBytes > MAX_BEHIND_BYTES;
+    const oldestMs = this.#readRunningMs() - MAX_EVENT_DELAY_MS;
+    for (const [subscriber, { isEmpty, runningMs, startBytes }] of this.#nextBatches) {
+      const isSlow = runningMs < oldestMs || this.#totalBytes - startBytes > MAX_BEHIND_BYTES;
       if (isSlow && !isEmpty) subscriber.drop();
     }
   }

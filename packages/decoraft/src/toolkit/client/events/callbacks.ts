@@ -9,6 +9,8 @@ export interface WatchedEvents<Event> {
   readonly what: string;
   /** Closes the watcher when it aborts. By default, that of the streaming method that is running, if any. */
   readonly signal?: AbortSignal | undefined;
+  /** See `Declaration.isDirect`. */
+  readonly isDirect?: boolean;
   /** Opens a subscription. It must use these options in addition to its own. */
   subscribe(options: Pick<CallOptions, 'signal' | 'timeoutMs'>): Subscription<Event>;
 }
@@ -38,7 +40,8 @@ export interface Unsubscribe extends SubscriptionState {
    * Resolves when the subscription has ended for good. The result is `undefined` if you have unsubscribed or closed
    * the connection. Otherwise it is the reason, such as `PermissionDenied`, `NotFound` for a deleted entity, or
    * `Unauthenticated` after another user has logged in. Such an end causes a warning, unless your code has read this
-   * property or follows the status.
+   * property or follows the status. It is `Cancelled`, without a warning, if a streaming method of a service has
+   * opened the subscription, and has ended.
    */
   readonly ended: Promise<DecoraftError | undefined>;
   /** Unsubscribes at the end of the block: `await using stop = await machine.onChanged(listener)`. */

@@ -147,7 +147,11 @@ export class PagedList<Item> implements LiveList<Item> {
     return subscribeInStream(
       owner,
       (notify) => this.#addListener(notify),
-      () => listener(copyData(this.#state, copies)),
+      (error) => {
+        const ended =
+          error && ({ items: [], status: 'failed', error, hasMore: false, isLoadingMore: false } as const);
+        listener(ended ? { ...this.#state, ...ended } : copyData(this.#state, copies));
+      },
     );
   };
 

@@ -36,8 +36,9 @@ export type LiveSnapshot<Value> =
  * A loop receives the current value and then the newest one after each change. It throws if the query fails,
  * and ends when the connection is closed or the client's `signal` aborts.
  *
- * Without a `signal`, a subscriber or loop that a streaming method of a service starts ends with that call, and
- * the loop throws `Cancelled`. Other subscribers continue.
+ * Without a `signal`, a subscriber or loop that a streaming method of a service starts ends with that call. The
+ * subscriber then receives a last snapshot that has `failed` with `Cancelled`, and the loop throws that error. Other
+ * subscribers continue.
  */
 export interface LiveQuery<Value> extends AsyncIterable<Value> {
   /** The last known value; `undefined` while `loading` or `failed`. Reading it does not start the query. */
@@ -99,17 +100,22 @@ type Snapshot = LiveSnapshot<unknown>;
 /**
  * Adds a listener until `owner` ends. Returns a function that removes it earlier. The query itself is not part of
  * the stream, because other callers share it.
+ *
+ * @param listener Its last call receives the reason, if `owner` ends.
  */
 export function subscribeInStream(
   owner: StreamScope | undefined,
   add: (listener: () => void) => () => void,
-  listener: () => void,
+  listener: (end?: DecoraftError) => void,
 ): () => void {
   const bound = bindToHolders(listener);
-  const notify = bindToAsyncContext(() => runInStreamScope(owner, bound));
-  const remove = runOutsideStream(() => add(notify));
+  const notify = bindToAsyncContext((end?: DecoraftError) => runInStreamScope(owner, () => bound(end)));
+  const remove = runOutsideStream(() => add(() => notify()));
   const unsubscribe = (): void => runOutsideStream(remove);
-  const stopWatching = onAbort(owner?.signal, unsubscribe);
+  const stopWatching = onAbort(owner?.signal, () => {
+    unsubscribe();
+    notify(owner!.signal.reason as DecoraftError);
+  });
   return () => {
     stopWatching();
     unsubscribe();
@@ -177,13 +183,14 @@ export class LiveStore {
     subscribeInStream(
       this.findOwner(),
       (notify) => this.#addListener(notify),
-      () => listener(this.getSnapshot()),
+      (error) => listener(error ? { status: 'failed', error } : this.getSnapshot()),
     );
 
   /** Like {@link subscribe}, for a listener that may change its values. */
   readonly subscribeToCopies = (listener: (snapshot: Snapshot) => void): (() => void) => {
     const read = this.createReader();
-    return this.subscribe(() => listener(read()));
+    // A failure has no value to copy, and may be that of this subscriber alone.
+    return this.subscribe((snapshot) => listener(snapshot.error ? { ...snapshot } : read()));
   };
 
   /** Returns a {@link getSnapshot} with copies of its own. Parts that an optimistic update keeps stay the same objects. */

@@ -300,10 +300,11 @@ export class Dispatcher {
     const items = acceptsItems
       ? this.#requestStreams.open(requestId, callerWindowBytes, registered.serviceLimiter)
       : undefined;
-    // Built-in streams open no subscriptions, so they need no scope.
-    const scope = isBuiltInService(registered.service)
-      ? undefined
-      : new StreamScope(fullName, (isIdle) => call.pass.setIdle(isIdle));
+    // Built-in streams open no subscriptions. What the `admit` of an event opens may serve other subscribers too.
+    const scope =
+      isBuiltInService(registered.service) || method.subscription
+        ? undefined
+        : new StreamScope(fullName, (isIdle) => call.pass.setIdle(isIdle));
     const open: ActiveStream = {
       call,
       serviceId: service,

@@ -1,13 +1,15 @@
 import {
   captureContext,
   DecoraftError,
+  getErrorMessage,
+  isCausedByClosing,
   MalformedBytes,
   type StreamScope,
   unreachable,
 } from '../../base/index.js';
 import type { RequestFrame } from '../frames.js';
 import type { Method } from '../service.js';
-import { ITEM_OVERHEAD_BYTES, StreamReceiver, StreamSender } from '../streams.js';
+import { ITEM_OVERHEAD_BYTES, StreamReceiver, StreamSender, type StreamSenderPort } from '../streams.js';
 import type { FollowedWork, WorkScheduler } from '../work-scheduler.js';
 import type { ResponseWriter } from './connection.js';
 import type { ConnectionLimiter, IncomingCall } from './dispatcher.js';
@@ -109,13 +111,9 @@ export function compact(payload: Uint8Array): Uint8Array {
 }
 
 /** Connects a response stream to its connection. */
-interface ResponseStreamPort {
-  /** See {@link StreamSenderPort.item}. */
-  item(payload: Uint8Array): Promise<void> | void;
+interface ResponseStreamPort extends StreamSenderPort {
   end(): void;
   fail(thrown: unknown): void;
-  /** See {@link StreamSenderPort.whenWritable}. */
-  whenWritable(): Promise<void> | undefined;
 }
 
 /** Sends the items returned by a handler, as the caller grants credit. */
@@ -224,6 +222,12 @@ async function respondWithStream(
     end: () => responses.end(requestId),
     fail: (thrown) => responses.fail(requestId, thrown, open.fullName),
     whenWritable,
+    onLateError(thrown) {
+      // A cancelled generator often ends with the reason of its signal.
+      if (isCausedByClosing(thrown) || thrown === open.call.signal.reason || method.scheduling) return;
+      const message = `the stream of ${open.fullName} failed after its call had ended: ${getErrorMessage(thrown)}`;
+      responses.logger.log('error', message, { err: thrown });
+    },
   });
   await open.stream.run(method.scheduling ? handle : () => produceInTurns(handle(), options));
   holder?.release(lastItemBytes);
