@@ -403,6 +403,18 @@ export const ROWS: readonly Row[] = [
     changes: ['service-removed Store'],
   },
   {
+    claim: 'a method and an event of a service may be renamed with `was`',
+    before: 'class Store extends RpcService { @rpc all(): void {} @sub onPut = event<() => number>(); }',
+    after: `class Store extends RpcService { @rpc({ was: 'all' }) list(): void {} @sub({ was: 'onPut' }) onSet = event<() => number>(); }`,
+    changes: ['operation-renamed Store.list', 'operation-renamed Store.onSet'],
+  },
+  {
+    claim: 'a method renamed without `was` is another method',
+    before: 'class Store extends RpcService { @rpc all(): void {} @rpc get(key: string): void {} }',
+    after: 'class Store extends RpcService { @rpc list(): void {} @rpc get(key: string): void {} }',
+    changes: ['renamed-without-was Store.all'],
+  },
+  {
     claim: 'a service may be renamed',
     before: 'class Store extends RpcService { @rpc all(): void {} }',
     after: 'class Storage extends RpcService { @rpc all(): void {} }',

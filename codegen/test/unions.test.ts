@@ -20,6 +20,7 @@ const REFUSED: readonly (readonly [member: string, place: string])[] = [
   [returning("Omit<Account, 'address'> | Account"), 'the result may be'],
   [returning('Profile | (Profile & { nick?: string })'), 'the result may be Profile or { nick, name }'],
   [returning('{ all: Map<string, (Profile | Account)[]> }'), 'the result.all (value)[] may be'],
+  [returning('(Profile & { avatar?: string }) | Account'), 'the result may be'],
   [returning('Tree'), 'the result.owner may be'],
   [returning('Profile[] | Account[]'), 'the result[] may be'],
   [returning('{ user: Profile } | { user: Account }'), 'the result.user may be'],
@@ -46,6 +47,7 @@ const ACCEPTED: readonly string[] = [
   returning('{ value: null } | { value: string; since: Date }'),
   returning('{ id: `user-${string}` } | { id: `team-${string}`; size: number }'),
   returning('{ email: string } | { phone: string }'),
+  returning('{ name: string; email?: string } | { name: string; phone?: string }'),
   returning('{ name: string; address?: string }'),
   returning('{ name: string; address?: never } | Account'),
   returning("['public', Profile] | ['own', Account]"),
@@ -83,6 +85,14 @@ test('refuses exactly the outputs in which a member could keep the properties of
   expect(found).toEqual(
     REFUSED.map(([, place], at) => [`M${at}`, 'type-untagged-union', expect.stringContaining(place)]),
   );
+});
+
+test('an override with a comment of its own inherits the declared errors', () => {
+  const classes = [
+    'abstract class Base extends StateMachine {\n/** @throws {Known} */ @cmd write(): void {} }',
+    'export class Own extends Base {\n/** Also counts. */ @cmd override write(): void { super.write(); } }',
+  ];
+  expect(findProblems(classes)).toMatchObject([{ message: expect.stringContaining('the data of error known') }]);
 });
 
 test('refuses the items of a stream, and names the property and the remedies', () => {

@@ -1,4 +1,4 @@
-import { compareText, stableHash } from 'decoraft/internal/base';
+import { compareText } from 'decoraft/internal/base';
 import { clientFileName } from '../emit/imports.js';
 import {
   type AllowanceModel,
@@ -177,10 +177,10 @@ function describeBaseFault({
 }
 
 /** Logs and calls identify operations by ID, not by name. */
-function checkIds({ kind, name, members }: ClassModel): readonly Finding[] {
+function checkIds({ name, members }: ClassModel): readonly Finding[] {
   const holders = new Map<number, MemberModel>();
   return members.flatMap((member) => {
-    const id = kind === 'machine' ? getOperationId(member) : stableHash(member.name);
+    const id = getOperationId(member);
     const holder = holders.get(id);
     if (!holder) {
       holders.set(id, member);

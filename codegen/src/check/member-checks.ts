@@ -140,7 +140,7 @@ function describeUnreadableError({ kind, name, position }: UnreadableError): Mem
     message: `@throws names ${name}, which cannot be resolved`,
     remedy:
       `Import it. If the compiler then calls the import unused, also link it: \`@throws {${name}} See {@link ${name}}.\` ` +
-      'For a tag that is only text, remove the braces.',
+      'A generic class needs its type arguments. For a tag that is only text, remove the braces.',
   };
 }
 

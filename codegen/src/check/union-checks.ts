@@ -116,8 +116,10 @@ class UnionSearch {
 
   /** Describes a property that a value of the type `meant` would keep, because `other` declares it. */
   #compare(meant: ConcreteSchema, other: ConcreteSchema, path: string): string | undefined {
-    const parts = listParts(meant).filter(([, part]) => part.kind !== 'void');
+    const declared = listParts(meant).filter(([, part]) => part.kind !== 'void');
     const otherParts = new Map(listParts(other));
+    // A value of `other` also matches a type whose further properties are optional.
+    const parts = declared.filter(([step]) => otherParts.has(step) || !isOptional(meant, step));
     // A type without any property keeps everything, also outside of a union.
     if (parts.length === 0 || parts.some(([step]) => !otherParts.has(step))) return undefined;
     const pairs = parts.map(([step, part]) => ({
@@ -131,9 +133,10 @@ class UnionSearch {
     if (meant.kind !== 'object' && isOtherCollection) return undefined;
     if (meant.kind === 'object' && other.kind === 'object') {
       if (meant.indexes || this.#hasTag(meant, other)) return undefined;
-      const additional = other.properties.find(
-        ({ name, schema }) => schema.kind !== 'void' && meant.properties.every((own) => own.name !== name),
-      );
+      const additional = other.properties
+        // Two members that only differ in optional properties mean either of them, like `{ email } | { phone }`.
+        .filter(({ optional }) => !optional || parts.length === declared.length)
+        .find(({ name, schema }) => schema.kind !== 'void' && meant.properties.every((own) => own.name !== name));
       if (additional) {
         const small = this.#describe(meant);
         const large = this.#describe(other);
@@ -170,6 +173,10 @@ class UnionSearch {
     const shown = names.length > MAX_SHOWN_NAMES ? [...names.slice(0, MAX_SHOWN_NAMES), '…'] : names;
     return this.#names.get(schema) ?? `{ ${shown.join(', ')} }`;
   }
+}
+
+function isOptional(schema: ConcreteSchema, step: string): boolean {
+  return schema.kind === 'object' && schema.properties.some(({ name, optional }) => optional && step === `.${name}`);
 }
 
 function areDisjoint(options: readonly ConcreteSchema[], others: readonly ConcreteSchema[]): boolean {

@@ -1,4 +1,4 @@
-import { InvariantViolation, stableHash } from 'decoraft/internal/base';
+import { InvariantViolation } from 'decoraft/internal/base';
 import {
   formatTable,
   type Operation,
@@ -67,7 +67,7 @@ export function createServiceMethod(member: MemberModel, schemas: Schemas): Serv
   const at = member.parameters.findIndex(({ isStream }) => isStream);
   const source = member.parameters[at];
   return {
-    id: stableHash(member.name),
+    id: getOperationId(member),
     name: member.name,
     kind: getMethodKind(member),
     ...createArguments(member, schemas),

@@ -215,15 +215,15 @@ function createGoneChange(
   const after = successor && describeOperation(successor);
   const sides = { before, ...(after === undefined ? {} : { after }) };
   if (was.kind === 'qry') return changeBy('query-removed', subject, sides);
-  if (was.kind !== 'cmd' && was.kind !== 'sub') return changeBy('method-removed', subject, sides);
   if (successor) {
     const isSameName = successor.name === was.name;
     const details = isSameName
       ? [`its ID changed from ${was.id} to ${successor.id}`]
-      : [`write \`@${was.kind}({ was: '${was.names[0] ?? was.name}' }) ${successor.name}\``];
+      : [`write \`${getDecorator(was)}({ was: '${was.names[0] ?? was.name}' }) ${successor.name}\``];
     return changeBy(isSameName ? 'id-changed' : 'renamed-without-was', subject, { ...sides, details });
   }
-  return changeBy(was.kind === 'cmd' ? 'command-removed' : 'event-removed', subject, sides);
+  if (was.kind === 'sub') return changeBy('event-removed', subject, sides);
+  return changeBy(was.kind === 'cmd' ? 'command-removed' : 'method-removed', subject, sides);
 }
 
 function compareOperation(name: string, was: TypedOperation, is: TypedOperation): readonly Change[] {
@@ -315,14 +315,16 @@ function getSubject(name: string, operation: LockedOperation): string {
   return `${name}.${operation.name}`;
 }
 
+function getDecorator({ kind }: LockedOperation): string {
+  return kind === 'cmd' || kind === 'qry' || kind === 'sub' ? `@${kind}` : '@rpc';
+}
+
 function describeOperation(operation: LockedOperation): string {
-  const isMachineOperation = operation.kind === 'cmd' || operation.kind === 'qry' || operation.kind === 'sub';
   const options = [
     ...operation.names.slice(0, 1).map((name) => `was: '${name}'`),
     ...(operation.isInternal ? ['internal: true'] : []),
   ];
-  const decorator = isMachineOperation ? `@${operation.kind}` : '@rpc';
-  return `${decorator}${options.length > 0 ? `({ ${options.join(', ')} })` : ''} ${signatureText(operation)}`;
+  return `${getDecorator(operation)}${options.length > 0 ? `({ ${options.join(', ')} })` : ''} ${signatureText(operation)}`;
 }
 
 /** Compares the fields of a class whose version did not change. */

@@ -16,6 +16,7 @@ const clients = (why: string, remedy: string): RuleEntry => ({ verdict: 'breaks 
 const log = (why: string, remedy: string): RuleEntry => ({ verdict: 'breaks the log', why, remedy });
 
 export const KEEP_MEMBERS = 'Give each member its earlier value, and add new members at the end.';
+const ADD_NEW_EVENT = 'Add a new event, and keep this one until no client subscribes to it.';
 const ADD_NEW_COMMAND = 'Add a new command, and keep this one until no client calls it.';
 
 /** All kinds of changes that `decoraft check` reports, each with its verdict. */
@@ -60,7 +61,7 @@ export const RULES = {
   ),
   'event-value': clients(
     'existing listeners do not understand the new value',
-    'Add a new event, and mark this one `@sub({ internal: true })` when it has no listeners.',
+    ADD_NEW_EVENT,
   ),
   'enum-changed': clients('existing clients still use the previous value of that member', KEEP_MEMBERS),
   'method-removed': clients('clients call it', 'Keep it until no client calls it.'),
@@ -73,7 +74,7 @@ export const RULES = {
   'command-removed': clients('clients call it', 'Keep it until no client calls it.'),
   'event-removed': clients(
     'clients subscribe to it',
-    'Mark it `@sub({ internal: true })`: existing subscriptions continue, and new ones are rejected.',
+    'Keep it until no client subscribes. In a machine, `@sub({ internal: true })` rejects new subscriptions, and lets the others continue.',
   ),
   'renamed-without-was': clients(
     'clients identify it by the ID of its first name',
@@ -85,7 +86,7 @@ export const RULES = {
   ),
   'kind-changed': clients(
     'clients call it as the previous kind',
-    'Use another name for the new operation, and make this one internal.',
+    'Use another name for the new operation, and keep this one until no client calls it.',
   ),
   'parameter-required': clients('existing clients do not send it', 'Make it optional: `name?: Type`.'),
   'parameters-reordered': clients(
@@ -95,7 +96,7 @@ export const RULES = {
   'command-arguments': clients('existing clients send arguments that it no longer accepts', ADD_NEW_COMMAND),
   'event-parameters': clients(
     'existing subscriptions have the previous parameters',
-    'Add a new event, and mark this one `@sub({ internal: true })`.',
+    ADD_NEW_EVENT,
   ),
 
   'field-discarded': {

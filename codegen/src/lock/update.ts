@@ -171,7 +171,7 @@ function toLockedOperation(kind: NamedClass['kind'], member: MemberModel, schema
     internal: undefined,
     ...(kind === 'service' ? createServiceMethod(member, schemas) : createOperation(member, schemas)),
   };
-  const first = kind === 'service' ? member.name : getFirstName(member);
+  const first = getFirstName(member);
   return { ...operation, isInternal: isInternal(member), names: first === member.name ? [] : [first] };
 }
 

@@ -64,8 +64,8 @@ function isClass(node: Node): node is ClassNode {
 export interface PublicMember {
   /** The nearest declaration, which is the one that runs. */
   readonly node: ClassMemberTypes;
-  /** Its JSDoc comment, or that of the nearest overridden member with one. */
-  readonly comment: JSDoc | undefined;
+  /** Its JSDoc comment and those of the members that it overrides, nearest first. */
+  readonly comments: readonly JSDoc[];
   /** Decorators of this declaration and of those that it overrides; each kind once. */
   readonly decorators: readonly DecoratorModel[];
 }
@@ -86,13 +86,13 @@ export function getPublicMembers(
 ): readonly PublicMember[] {
   const nearest = new Map<string, ClassMemberTypes>();
   const publicMembers = new Map<string, { node: ClassMemberTypes; decorators: DecoratorModel[] }>();
-  const comments = new Map<string, JSDoc>();
+  const comments = new Map<string, JSDoc[]>();
   for (const node of classes.flatMap((declaration) => declaration.getMembers())) {
     const key = getKey(node);
     const decorators = reader.getDecorators(node);
     if (!nearest.has(key)) nearest.set(key, node);
     const comment = Node.isJSDocable(node) ? node.getJsDocs().at(-1) : undefined;
-    if (comment && !comments.has(key)) comments.set(key, comment);
+    if (comment) comments.getOrInsert(key, []).push(comment);
     if (decorators.length === 0 && !reader.isEvent(node)) continue;
     const known = publicMembers.get(key);
     if (known) {
@@ -109,7 +109,7 @@ export function getPublicMembers(
       publicMembers.set(key, { node: implementation, decorators: [...decorators] });
     }
   }
-  return [...publicMembers].map(([key, member]) => ({ ...member, comment: comments.get(key) }));
+  return [...publicMembers].map(([key, member]) => ({ ...member, comments: comments.get(key) ?? [] }));
 }
 
 function getKey(node: ClassMemberTypes): string {

@@ -8,15 +8,28 @@ import { readOptional, type TypeContext } from './types/context.js';
 /**
  * Reads errors from `@throws {Taken}`, where `Taken` is a class or type whose `code` is a literal. Callers
  * cannot distinguish errors without a code, so other tags are documentation only.
+ *
+ * @param comments Nearest first. An override may call `super`, so it inherits each code that it does not declare.
  */
 export function readErrors(
-  comment: JSDoc | undefined,
+  comments: readonly JSDoc[],
+  types: TypeContext,
+  locate: Locate,
+): Pick<MemberModel, 'errors' | 'unreadableErrors'> {
+  const all = comments.map((comment) => readComment(comment, types, locate));
+  const errors: ErrorModel[] = [];
+  for (const each of all) errors.push(...each.errors.filter(({ code }) => errors.every((own) => own.code !== code)));
+  return { errors, unreadableErrors: all.flatMap(({ unreadableErrors }) => unreadableErrors) };
+}
+
+function readComment(
+  comment: JSDoc,
   types: TypeContext,
   locate: Locate,
 ): Pick<MemberModel, 'errors' | 'unreadableErrors'> {
   const errors: ErrorModel[] = [];
   const unreadableErrors: UnreadableError[] = [];
-  for (const tag of comment?.getTags() ?? []) {
+  for (const tag of comment.getTags()) {
     const node = Node.isJSDocThrowsTag(tag) ? tag.getTypeExpression()?.getTypeNode() : undefined;
     if (!node) continue;
     const position = locate(tag);

@@ -88,7 +88,7 @@ export class MemberReader implements PublicMemberReader {
     return this.#findEventCall(node) !== undefined;
   }
 
-  read({ node, comment, decorators }: PublicMember, owner: Owner, types: TypeContext): MemberModel {
+  read({ node, comments, decorators }: PublicMember, owner: Owner, types: TypeContext): MemberModel {
     const call = this.#findEventCall(node);
     const signature = call
       ? this.#readEvent(node, call, owner.declaration, types)
@@ -96,14 +96,14 @@ export class MemberReader implements PublicMemberReader {
     return {
       name: getMemberName(node),
       position: this.#locate(Node.hasName(node) ? node.getNameNode() : node),
-      documentation: comment?.getText(),
+      documentation: comments[0]?.getText(),
       decorators,
       form: getForm(node, call, signature),
       traits: getTraits(node),
       ...(signature ?? NO_SIGNATURE),
       resultPosition: this.#locate(getResultNode(node) ?? node),
       // The event of a machine runs no code that could throw, but that of a service has `admit`.
-      ...readErrors(call && owner.kind !== 'service' ? undefined : comment, types, this.#locate),
+      ...readErrors(call && owner.kind !== 'service' ? [] : comments, types, this.#locate),
       inputs: (Node.isMethodDeclaration(node) ? node.getDecorators() : [])
         .filter((decorator) => this.#findDecoratorName(decorator))
         .flatMap((decorator) => readInputs(decorator, owner.createReader, this.#locate)),

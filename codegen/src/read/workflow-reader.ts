@@ -65,7 +65,7 @@ export function readWorkflowMembers(
       },
     ];
     return {
-      ...read({ node, comment: node.getJsDocs().at(-1), decorators }),
+      ...read({ node, comments: node.getJsDocs().slice(-1), decorators }),
       traits: [],
       position,
       resultPosition: position,

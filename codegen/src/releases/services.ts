@@ -2,7 +2,7 @@
  * A run ends on its release, but calls the services of the current build. So each release of a workflow
  * records the methods that it calls, and these methods must keep accepting its calls until it is pruned.
  */
-import { compareText } from 'decoraft/internal/base';
+import { compareText, stableHash } from 'decoraft/internal/base';
 import {
   describeDifference,
   findResultDifferences,
@@ -183,6 +183,7 @@ function isClass({ name, source }: LockedClass, called: CalledService): boolean 
   return name === called.service && source === called.source;
 }
 
+/** Finds a method as a node does for a workflow: by its current name, or else by its first one. */
 function findMethod({ operations }: LockedClass, name: string): LockedOperation | undefined {
-  return operations.find((operation) => operation.name === name);
+  return operations.find((each) => each.name === name) ?? operations.find(({ id }) => id === stableHash(name));
 }

@@ -13,7 +13,7 @@ export interface RemoteService {
   /**
    * Calls a method that returns a single result. Never retried.
    *
-   * @param method The name of the handler.
+   * @param method The name of the handler. If it was renamed, its first name.
    * @param args Its positional arguments.
    * @param options `timeoutMs`, `signal` and `metadata`.
    * @throws DecoraftError An error of the handler; `Unimplemented` if the service or method does not exist;

@@ -36,19 +36,22 @@ export function formatTable(table: OperationTable | ServiceTable): readonly stri
     return [
       `service ${table.service}`,
       ...table.methods.map(
-        (method) => `${method.kind === 'sub' ? 'sub' : 'rpc'} ${describeOperation(method)}`,
+        (method) => `${method.kind === 'sub' ? 'sub' : 'rpc'} ${describeWithId(method)}`,
       ),
       ...types,
     ];
   }
-  const operations = table.operations.map((operation) => {
-    const { id, kind, name, internal } = operation;
-    // An operation that was renamed keeps the ID of its first name.
-    const first = id === stableHash(name) ? '' : `#${id} `;
-    return `${internal ? 'internal ' : ''}${kind} ${first}${describeOperation(operation)}`;
-  });
+  const operations = table.operations.map(
+    (operation) => `${operation.internal ? 'internal ' : ''}${operation.kind} ${describeWithId(operation)}`,
+  );
   const version = table.version === undefined ? '' : ` version ${table.version}`;
   return [`machine ${table.machine}${version}`, ...operations, ...types];
+}
+
+/** An operation that was renamed keeps the ID of its first name. */
+function describeWithId(operation: OperationTable['operations'][number] | ServiceMethod): string {
+  const id = operation.id === stableHash(operation.name) ? '' : `#${operation.id} `;
+  return id + describeOperation(operation);
 }
 
 const tables = new Map<string, OperationTable | ServiceTable>();
@@ -170,9 +173,13 @@ class Parser {
   operation(): OperationTable['operations'][number] {
     const internal = this.#accept('internal') ? { internal: true as const } : {};
     const kind = this.#expect(/cmd|qry|sub/y) as 'cmd' | 'qry' | 'sub';
-    const id = this.#accept('#') ? Number(this.#expect(/\d+/y)) : undefined;
+    const id = this.#id();
     const { name, ...signature } = this.signature();
     return { id: id ?? stableHash(name), name, kind, ...internal, ...signature };
+  }
+
+  #id(): number | undefined {
+    return this.#accept('#') ? Number(this.#expect(/\d+/y)) : undefined;
   }
 
   signature(): Signature {
@@ -183,11 +190,12 @@ class Parser {
   }
 
   method(): ServiceMethod {
-    if (this.#accept('sub')) {
+    const isEvent = this.#expect(/sub|rpc/y) === 'sub';
+    const id = this.#id();
+    if (isEvent) {
       const event = this.signature();
-      return { id: stableHash(event.name), kind: 'sub', ...event };
+      return { id: id ?? stableHash(event.name), kind: 'sub', ...event };
     }
-    this.#accept('rpc');
     const name = this.#name();
     const { parameters, rest, source } = this.#parameters();
     this.#expect(/:/y);
@@ -201,7 +209,7 @@ class Parser {
       : isStream
         ? 'stream'
         : 'unary';
-    return { id: stableHash(name), name, kind, parameters, ...rest, ...source, result };
+    return { id: id ?? stableHash(name), name, kind, parameters, ...rest, ...source, result };
   }
 
   #parameters() {

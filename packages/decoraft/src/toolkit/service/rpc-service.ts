@@ -98,9 +98,9 @@ function checkEvent(className: string, tag: MemberTag, value: unknown): void {
       tag.member,
       'is decorated with @sub but is not an event; assign event<…>()',
     );
-  const option = ['access', 'input', 'internal', 'was'].find((name) => name in tag);
+  const option = ['access', 'input', 'internal'].find((name) => name in tag);
   if (option) {
-    const problem = `has the option ${option}, but the @sub of a service only takes roles`;
+    const problem = `has the option ${option}, but the @sub of a service only takes roles and was`;
     throw createMistake(className, tag.member, `${problem}; to check its parameters, pass admit to event()`);
   }
   parseOptions(`${className}.${tag.member}`, EVENT_OPTIONS, getEventOptions(value) ?? {});
@@ -182,7 +182,13 @@ export abstract class RpcService implements Service {
 }
 
 /** Options of `@rpc`. */
-export interface RpcOptions extends RoleOptions, InputOptions {}
+export interface RpcOptions extends RoleOptions, InputOptions {
+  /**
+   * The method's first name, if it was renamed. Older clients, its old URL and the runs of older workflows still
+   * reach it. Must be a literal.
+   */
+  readonly was?: string;
+}
 
 /**
  * Marks a method that clients can call. It runs once per call, on the node that receives the call. It may be

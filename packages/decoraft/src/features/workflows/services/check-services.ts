@@ -11,16 +11,14 @@ import { getDefinition, getOriginal, type StateMachine } from '../../../toolkit/
  */
 export function checkEarlierServiceCalls(
   groups: readonly { readonly machines: ReadonlyMap<string, StateMachine> }[],
-  server: Pick<RpcServer, 'services'>,
+  server: Pick<RpcServer, 'findUnaryMethod'>,
 ): void {
-  const registered = new Set(
-    server.services().flatMap(({ methods, name }) => methods.map((method) => `${name}.${method.name}`)),
-  );
   for (const [name, machine] of groups.flatMap(({ machines }) => [...machines])) {
     const definition = getDefinition(getOriginal(machine).constructor);
     if (!requiresRelease(definition)) continue;
     for (const [step, release] of Object.entries(definition.earlierServiceCalls ?? {})) {
-      if (registered.has(step)) continue;
+      const dotAt = step.lastIndexOf('.');
+      if (server.findUnaryMethod(step.slice(0, dotAt), step.slice(dotAt + 1))) continue;
       throw new DecoraftError(
         'SchemaMismatch',
         `runs of release ${release} of ${name} may call ${step}, which this node does not register; ` +

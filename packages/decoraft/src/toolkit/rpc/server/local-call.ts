@@ -8,7 +8,7 @@ import {
   runWithoutContext,
   withTimeout,
 } from '../../base/index.js';
-import { type CallContext, type InputMeter, methodId } from '../service.js';
+import { type CallContext, type InputMeter } from '../service.js';
 import type { WorkScheduler } from '../work-scheduler.js';
 import type { ServiceRegistry } from './service-registry.js';
 
@@ -46,7 +46,7 @@ export async function callLocally(
   const { idempotencyKey, payload, principal, signal, timeoutMs } = call;
   const { duration, fullName, method, readsContext, serviceLimiter } = registry.resolve(
     registry.getId(call.service),
-    methodId(call.method),
+    registry.getMethodId(call.service, call.method),
   );
   if (method.kind !== 'unary') throw new DecoraftError('Unimplemented', `${fullName} is not a unary method`);
   const startedMs = clock.monotonicMs();

@@ -263,8 +263,14 @@ export class ServiceRegistry {
     );
   }
 
+  /** @param name The current name of a method, or the first one, which the release of a workflow may still use. */
+  getMethodId(service: string, name: string): number {
+    const methods = this.#find(service)?.methods.entries();
+    return methods?.find(([, { method }]) => method.name === name)?.[0] ?? methodId(name);
+  }
+
   findUnaryMethod(service: string, name: string): Method | undefined {
-    const method = this.#find(service)?.methods.get(methodId(name))?.method;
+    const method = this.#find(service)?.methods.get(this.getMethodId(service, name))?.method;
     return method?.kind === 'unary' ? method : undefined;
   }
 
