@@ -75,7 +75,9 @@ it.each(['DECORAFT_PEERS', 'DECORAFT_DATA', 'DECORAFT_BACKUP', 'DECORAFT_BACKUP_
   'refuses %s',
   async (name) => {
     vi.stubEnv(name, 'x');
-    await expect(start()).rejects.toThrow(`but the variable ${name} is set`);
+    await expect(start()).rejects.toThrow(new RegExp(`but the variable ${name} is set; .*\`${name}=\``));
+    vi.stubEnv(name, '');
+    await start();
   },
 );
 

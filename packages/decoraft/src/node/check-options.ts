@@ -80,10 +80,14 @@ export function checkPlainServerOptions(options: PlainServerOptions, variables: 
   const variable = GROUP_VARIABLES.find((name) => readVariable(variables, name) !== undefined);
   if (option ?? variable) {
     const setting = option ? `the option ${option}` : `the variable ${variable}`;
+    // A container cannot remove a variable of its image, and the generated image sets DECORAFT_DATA.
+    const remedy = option
+      ? 'remove it'
+      : `remove it, set it to nothing with \`${variable}=\` if an image sets it`;
     throw new DecoraftError(
       'InvalidArgument',
-      `startNode: machines is false, so this server has no Raft group and no data, but ${setting} is set; remove ` +
-        'it, or pass machines to start a node. A plain server joins a cluster with connect() and Member.join()',
+      `startNode: machines is false, so this server has no Raft group and no data, but ${setting} is set; ${remedy}, ` +
+        'or pass machines to start a node. A plain server joins a cluster with connect() and Member.join()',
     );
   }
   checkNodeOptions({ ...options, machines: {} });
