@@ -3,12 +3,22 @@ import { authMachines, createLoginToken, Logouts } from '@decoraft/better-auth/s
 import { createAuthMiddleware } from 'better-auth/api';
 import { connect } from 'decoraft/client';
 import { Eraser } from 'decoraft/features/erasure';
-import { ClusterAdmin, createSecret, createToken, entities, startNode } from 'decoraft/server';
-import { afterAll, expect, it, onTestFinished } from 'vitest';
+import {
+  ClusterAdmin,
+  createSecret,
+  createToken,
+  entities,
+  type NodeOptions,
+  startNode,
+} from 'decoraft/server';
+import { afterAll, describe, expect, it, onTestFinished } from 'vitest';
 import { createAppClient } from '../../packages/better-auth/src/generated/client.js';
 import { freePeers } from '../support/node-process.js';
 import { HandbookClient } from './generated/handbook.client.js';
 import { Handbook } from './generated/operations.js';
+import { Rooms } from '../node/plain-servers/generated/operations.js';
+import { RoomsClient } from '../node/plain-servers/generated/rooms.client.js';
+import { createRequest, STREAM } from '../features/http/support.js';
 import { createAuth, getCredentials, signUp, toRequestHeaders } from './support.js';
 
 const secret = createSecret();
@@ -208,6 +218,60 @@ it('refuses the tokens of logins until it has loaded the logouts', () => {
   const { isRevoked } = new Logouts();
   expect(() => isRevoked(principal, { id: 'better-auth:s', issuedAtMs: 0 })).toThrow('logouts.follow');
   expect(isRevoked(principal, { id: 'another', issuedAtMs: 0 })).toBe(false);
+});
+
+describe.each([
+  ['a plain server', { machines: false }],
+  ['a node without authMachines', { id: 'b', dataDir: ':memory:', machines: {} }],
+] as const)('%s', (_, host) => {
+  async function serve(isRevoked?: Logouts['isRevoked']) {
+    const common = { listen: '127.0.0.1:0', secret, logger: { log: () => undefined }, isRevoked };
+    const server = await startNode({ ...host, ...common, services: { rooms: new Rooms() } } as NodeOptions);
+    onTestFinished(() => server.close());
+    const open = async (token: string) => {
+      const connection = await connect([server.address], { token });
+      onTestFinished(() => connection.close());
+      return new RoomsClient(connection, 'rooms');
+    };
+    const send = (token: string, path: string, body?: object) => {
+      const headers = { authorization: `Bearer ${token}`, ...STREAM };
+      return server.http.fetch(createRequest(`http://localhost/api/rooms/${path}`, body, headers));
+    };
+    return { open, send };
+  }
+
+  async function logIn() {
+    const { headers } = await signUp(auth, `user-${crypto.randomUUID()}`);
+    return { headers, token: (await createLoginToken(auth, { headers, secret }))! };
+  }
+
+  it('refuses the token of a login unless it follows the logouts, and takes other tokens', async () => {
+    const { open, send } = await serve();
+    const { token } = await logIn();
+    await expect(open(token)).rejects.toThrow(
+      /^Unauthenticated: .*neither authMachines nor isRevoked.*Logouts/,
+    );
+    const refused = await send(token, 'move', { room: 'a', x: 1 });
+    expect([refused.status, await refused.text()]).toEqual([401, expect.stringContaining('Logouts')]);
+    const other = await createToken({ secret, id: 'job' });
+    expect(await (await open(other)).move('a', 1)).toBe('job');
+    expect((await send(other, 'move', { room: 'a', x: 1 })).status).toBe(200);
+  });
+
+  it('ends the calls and subscriptions of an ended login with Logouts', async () => {
+    const logouts = new Logouts();
+    const { open, send } = await serve(logouts.isRevoked);
+    await logouts.follow(cluster);
+    const { headers, token } = await logIn();
+    const moves = (await open(token)).onMoved('a');
+    await moves.ready;
+    const ending = Array.fromAsync(moves).catch(() => 'failed');
+    const reading = (await send(token, 'onMoved?room=a')).text();
+    await auth.api.signOut({ headers });
+    expect([await ending, await reading]).toEqual(['failed', expect.stringContaining('event: problem')]);
+    await expect(open(token)).rejects.toThrow('revoked');
+    expect((await send(token, 'move', { room: 'a', x: 1 })).status).toBe(401);
+  });
 });
 
 it('gives a token the chosen roles, and no longer life than its session', async () => {

@@ -95,6 +95,7 @@ const FURTHER_ENTRIES = new Set([
   'client/workflow-client.ts',
   'dashboard/server.ts',
   'membership/server/index.ts',
+  'rpc/security/login-tokens.ts',
   'rpc/server/index.ts',
   'rpc/visitors/address.ts',
   'rpc/visitors/network.ts',

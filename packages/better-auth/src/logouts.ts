@@ -1,5 +1,6 @@
 /** Refuses the tokens of ended sessions, and the users whose copies as members grant more than their records. */
 import type { CallOptions, Cluster, DecoraftError } from 'decoraft/client';
+import { LOGIN_TOKEN_PREFIX } from 'decoraft/generated/server';
 import type { NodeOptions } from 'decoraft/server';
 import { hasCopies } from './adapter/copies.js';
 import { type Clock, systemClock } from './clock.js';
@@ -8,7 +9,6 @@ import { AuthLogoutsClient } from './store/generated/auth-logouts.client.js';
 import { AuthStoreClient } from './store/generated/auth-store.client.js';
 import { parseCopyKey } from './store/keys.js';
 import { CONFIRM_MS, KEEP_LOGOUT_MS } from './store/limits.js';
-import { TOKEN_PREFIX } from './tokens.js';
 
 const POLL_MS = 500;
 /** A poll that has reached a leader which hangs must not hold up the next one. */
@@ -25,7 +25,8 @@ interface Clients {
 /**
  * Makes a server refuse the tokens of `createLoginToken` whose sessions have ended: by a logout, a revocation,
  * a ban, or the deletion or erasure of the user. A node with `authMachines` does that by itself. Use this class
- * for another server that accepts these tokens, with one instance for each server.
+ * for another server that accepts these tokens, with one instance for each server. Such a server refuses them all
+ * unless it has the option `isRevoked`.
  *
  * It also refuses a user who has lost a membership or a role, if the partition of that organisation has not confirmed
  * the loss within five seconds. That lasts until the confirmation, and affects all her calls.
@@ -33,7 +34,7 @@ interface Clients {
  * @example
  * ```ts
  * const logouts = new Logouts();
- * const server = new RpcServer({ address, secret, isRevoked: logouts.isRevoked });
+ * const server = await startNode({ machines: false, services, secret, isRevoked: logouts.isRevoked });
  * await logouts.follow(await connect(nodeAddresses, { secret }));
  * ```
  */
@@ -66,8 +67,8 @@ export class Logouts {
       throw new Error(
         `${id} has lost a role in a team whose part has not confirmed that; start its nodes, or resume the paused machines`,
       );
-    if (!token?.id?.startsWith(TOKEN_PREFIX)) return false;
-    if (this.#sessions.has(token.id.slice(TOKEN_PREFIX.length))) return true;
+    if (!token?.id?.startsWith(LOGIN_TOKEN_PREFIX)) return false;
+    if (this.#sessions.has(token.id.slice(LOGIN_TOKEN_PREFIX.length))) return true;
     if (this.#polledAtMs === undefined)
       throw new Error(
         'the logouts are not loaded; wait for a majority of the nodes, and call logouts.follow(cluster) if you have created them with new Logouts()',

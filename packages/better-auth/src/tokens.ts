@@ -1,13 +1,11 @@
 /** Turns a session of Better Auth into a token of the cluster. */
 import type { BetterAuthOptions } from 'better-auth';
 import { DecoraftError } from 'decoraft/client';
+import { LOGIN_TOKEN_PREFIX } from 'decoraft/generated/server';
 import { createToken, type TokenOptions } from 'decoraft/server';
 import { withOneRound } from './adapter/login-reads.js';
 import { type AuthContext, findSessionUser } from './sessions.js';
 import { TOKEN_TTL_MS } from './store/limits.js';
-
-/** The ID of a token is this prefix and the ID of its session. */
-export const TOKEN_PREFIX = 'better-auth:';
 
 export interface Login {
   readonly session: { readonly id: string; readonly expiresAt: Date };
@@ -103,7 +101,7 @@ async function signToken<Found extends Login>(
     secret,
     id: user.id,
     roles: getRoles?.(login) ?? [],
-    tokenId: TOKEN_PREFIX + session.id,
+    tokenId: LOGIN_TOKEN_PREFIX + session.id,
     ttlMs,
   });
 }

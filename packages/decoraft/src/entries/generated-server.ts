@@ -15,3 +15,5 @@ export { getNetwork } from '../toolkit/rpc/visitors/network.js';
 export { VisitorAddresses } from '../toolkit/rpc/visitors/address.js';
 // For the login, whose logouts each node must follow.
 export { withRevocations } from '../toolkit/server/group/revocation-lists.js';
+// For the login, whose tokens a server must recognise, and whose unfinished requests must not delay a shutdown.
+export { LOGIN_TOKEN_PREFIX } from '../toolkit/rpc/security/login-tokens.js';

@@ -108,7 +108,7 @@ export const LOGINS: readonly Mutation[] = [
     name: 'login: a token outlasts its logout',
     test: 'test/login/login.slow.test.ts',
     file: `${SOURCES}/tokens.ts`,
-    find: 'tokenId: TOKEN_PREFIX + session.id',
+    find: 'tokenId: LOGIN_TOKEN_PREFIX + session.id',
     replace: 'tokenId: session.id',
   },
   {

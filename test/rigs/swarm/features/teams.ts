@@ -1,4 +1,5 @@
 import { authMachines, Logouts } from '@decoraft/better-auth/server';
+import { LOGIN_TOKEN_PREFIX } from 'decoraft/generated/server';
 import type { Cluster } from 'decoraft/client';
 import { hasCode, type Principal } from 'decoraft/internal/base';
 import { choose, isExpected, type Stage, type WorkloadContext } from 'decoraft/internal/testing';
@@ -8,7 +9,6 @@ import type { Clock } from '../../../../packages/better-auth/dist/clock.js';
 import type { TeamMember } from '../../../../packages/better-auth/dist/store/auth-member.machine.js';
 import { AuthStoreClient } from '../../../../packages/better-auth/dist/store/generated/auth-store.client.js';
 import type { Change, Model } from '../../../../packages/better-auth/dist/store/records.js';
-import { TOKEN_PREFIX } from '../../../../packages/better-auth/dist/tokens.js';
 import { BoardClient } from '../../../login/generated/board.client.js';
 import { Board } from '../../../login/generated/operations.js';
 import { eventually, excuse } from '../clients.js';
@@ -95,7 +95,7 @@ function followLogouts(
   }
   follow().catch(fail);
   // Simulated tokens are not signed, so they lack the ID that `createLoginToken` gives them.
-  const toToken = ({ id }: Principal) => ({ id: TOKEN_PREFIX + id, issuedAtMs: 0 });
+  const toToken = ({ id }: Principal) => ({ id: LOGIN_TOKEN_PREFIX + id, issuedAtMs: 0 });
   return (principal) =>
     logouts.isRevoked(principal, principal.id.startsWith(USER_PREFIX) ? toToken(principal) : undefined);
 }

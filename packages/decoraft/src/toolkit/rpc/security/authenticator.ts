@@ -25,6 +25,7 @@ import {
   type TokenInfo,
 } from './access.js';
 import type { ClusterKeys } from './keys.js';
+import { LOGIN_TOKEN_PREFIX } from './login-tokens.js';
 import { type OpenIdOptions, OpenIdVerifier } from './open-id.js';
 import type { Accounts, QuotasOption } from './quotas.js';
 import { type Claims, EXPIRED_TOKEN, readTokenPin, verifyOwnToken } from './tokens.js';
@@ -76,7 +77,7 @@ export interface SecurityOptions extends AccessRules {
    * serves a request that has waited.
    *
    * Throw if you cannot tell. The connection then ends too, but with `Unavailable`: the client stays logged in, and
-   * tries the other nodes.
+   * tries the other nodes. A server with neither this option nor `authMachines` refuses the tokens of logins.
    *
    * @param token Lets you revoke one token, or all that were issued before a time. `undefined` for a client
    *   without a signed token, for `actAs`, and for sessions, which outlive tokens.
@@ -163,6 +164,7 @@ export class Authenticator {
   async authenticate(proof: Proof): Promise<Identity> {
     try {
       const identity = await this.#identify(proof);
+      this.#assertRevocable(identity);
       const refusal = this.#findEnd(identity);
       if (refusal) throw refusal;
       return identity;
@@ -214,6 +216,17 @@ export class Authenticator {
       logRefusal(this.#refusals, `isRevoked() failed: ${getErrorMessage(thrown)}`);
       return undefined;
     }
+  }
+
+  /** A logout must end its tokens everywhere, so a server that cannot see logouts admits no login. */
+  #assertRevocable({ token }: Identity): void {
+    if (!token?.id?.startsWith(LOGIN_TOKEN_PREFIX)) return;
+    if (this.#options.isRevoked || this.revocations.size > 0) return;
+    throw new DecoraftError(
+      'Unauthenticated',
+      'the token belongs to a login, but this server has neither authMachines nor isRevoked, so it would miss the ' +
+        'logout; pass it the isRevoked of a Logouts from @decoraft/better-auth/server, and call logouts.follow(cluster)',
+    );
   }
 
   #findEnd({ expiresAtMs, principal, token }: Identity): DecoraftError | undefined {
