@@ -96,6 +96,7 @@ const FURTHER_ENTRIES = new Set([
   'dashboard/server.ts',
   'membership/server/index.ts',
   'rpc/security/login-tokens.ts',
+  'rpc/server/dispensable-bodies.ts',
   'rpc/server/index.ts',
   'rpc/visitors/address.ts',
   'rpc/visitors/network.ts',

@@ -6,7 +6,7 @@
 import { isAPIError } from 'better-auth/api';
 import { fromNodeHeaders, toNodeHandler } from 'better-auth/node';
 import { DecoraftError } from 'decoraft/client';
-import { VisitorAddresses } from 'decoraft/generated/server';
+import { markBodyDispensable, VisitorAddresses } from 'decoraft/generated/server';
 import express, { type NextFunction, type Request, type RequestHandler, type Response } from 'express';
 import { once } from 'node:events';
 import { createServer, type IncomingMessage, type Server } from 'node:http';
@@ -97,6 +97,12 @@ function createLoginApi<Found extends Login>(options: WebServerOptions<Found>): 
     Object.assign(request.headers, trusted);
     next();
   };
+
+  // Express also waits for the body of a request that no route takes.
+  api.use(['/auth', '/login', '/token'], (request, _response, next) => {
+    markBodyDispensable(request);
+    next();
+  });
 
   // Better Auth would read a body of any size, and store a name of any length.
   const readBody = express.text({ type: () => true, limit: '4kb' });

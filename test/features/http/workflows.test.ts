@@ -113,6 +113,18 @@ it('a node that stops ends the wait', async () => {
   expect(await waiting).toMatchObject({ status: 504, code: 'Indeterminate' });
 });
 
+it('a node that stops finishes the method of a step', async () => {
+  const { ada, gateway, node } = await start();
+  await ada('purchases/1/start', { ...ORDER, card: 'silent' });
+  await expect.poll(() => gateway.attempts.length, POLL).toBe(1);
+  const closing = node.close();
+  expect(await ada('purchases/1/status')).toMatchObject({ status: 503 });
+  expect(gateway.attempts[0]!.signal.aborted).toBe(false);
+  gateway.respond('receipt');
+  await closing;
+  expect(gateway.attempts[0]!.signal.aborted).toBe(false);
+});
+
 it('the document has both with the type of the result, and no member with $', async () => {
   const admin = await (await start()).signIn('root', 'decoraft:admin');
   const { paths } = (await admin('openapi.json')) as { paths: object };

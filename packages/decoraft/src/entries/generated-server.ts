@@ -17,3 +17,4 @@ export { VisitorAddresses } from '../toolkit/rpc/visitors/address.js';
 export { withRevocations } from '../toolkit/server/group/revocation-lists.js';
 // For the login, whose tokens a server must recognise, and whose unfinished requests must not delay a shutdown.
 export { LOGIN_TOKEN_PREFIX } from '../toolkit/rpc/security/login-tokens.js';
+export { markBodyDispensable } from '../toolkit/rpc/server/dispensable-bodies.js';

@@ -29,6 +29,7 @@ import {
 import { FEATURE_STATES, listFeatures } from './features.js';
 import type { NodeDescription } from './options.js';
 import { createServer, listServices, registerServices } from './serve-services.js';
+import { Shutdown } from './shutdown.js';
 
 /** A running node. Changes of role, leader and term are events on `raft`. */
 export interface DecoraftNode {
@@ -76,12 +77,10 @@ export interface DecoraftNode {
   readonly http: HttpHandlers;
   /** The address it listens on. */
   readonly address: string;
-  /** Stops all groups, completes running calls, and releases port and disk. */
+  /** Waits up to `shutdownTimeoutMs` for running methods, then stops all groups, and releases port and disk. */
   close(): Promise<void>;
   [Symbol.asyncDispose](): Promise<void>;
 }
-
-const DRAIN_MS = 2_000;
 
 /**
  * Assembles and starts a node: server, Raft groups, machines and services.
@@ -147,12 +146,12 @@ export async function assembleNode(
     insecure: server.options.insecure,
   });
   if (node.http) server.serveApi(API_PATH, http.handle);
+  const shutdown = new Shutdown({ server, http, health, timeoutMs: node.shutdownTimeoutMs });
   const close = async (): Promise<void> => {
-    health?.drain();
-    await http.close();
+    await shutdown.finish();
     await revocations.close();
     await (placement ? placement.close(() => groups.close()) : groups.close());
-    await server.close({ drainMs: DRAIN_MS });
+    await server.close();
   };
   try {
     checks.assertSafe();

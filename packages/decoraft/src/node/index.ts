@@ -10,7 +10,8 @@
  * - `plain-server.ts` starts a server without a group. `serve-services.ts` has what it shares with a node.
  * - `environment.ts` reads the variables. `data-directory.ts` and `safeguards.ts` refuse a start after a setting was lost.
  * - `refusals.ts` prints a refused start.
- * - `signals.ts` and `program-requests.ts` stop a process without cutting its work short.
+ * - `shutdown.ts` ends the work of a server within one limit. `signals.ts` and `program-requests.ts` add the work of its
+ *   process.
  * - `find-refusals.ts` runs a node's checks of classes for `decoraft release`.
  * - `maintenance.ts` inspects data directories, and survives the loss of a majority.
  * - `program.ts` takes the machines from the user's program, for the tools that replay them.

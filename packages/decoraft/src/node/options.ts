@@ -29,11 +29,6 @@ export interface NodeOptions extends Omit<
    */
   readonly handleSignals?: boolean;
   /**
-   * How long SIGTERM and SIGINT wait for running jobs and HTTP requests, in milliseconds; 15,000 by default. Work
-   * that runs longer is logged, and jobs are repeated later. Keep it below the time after which the process is killed.
-   */
-  readonly shutdownTimeoutMs?: number;
-  /**
    * Data directory; created if missing. The group `x` of `groups` uses the subdirectory `placed/x`.
    * `':memory:'` stores nothing on disk, for tests. Default: `DECORAFT_DATA`, which it must not contradict, or
    * `./data/<id>`, which a node in production never creates.
@@ -98,6 +93,13 @@ export const PLAIN_SERVER_OPTIONS = [
 export interface NodeDescription extends SecurityOptions {
   /** Id of this node in `peers`. */
   readonly id: string;
+  /**
+   * How long a shutdown waits for running work, in milliseconds; 15,000 by default. `close()` waits for the methods of
+   * services and the requests of the API. After SIGTERM or SIGINT, the jobs and HTTP requests of the program share the
+   * same limit. Work that runs longer is logged: a method is cancelled, and a job is repeated later. Keep it below the
+   * time after which the process is killed.
+   */
+  readonly shutdownTimeoutMs?: number;
   /**
    * The nodes of the cluster, including this one. With an empty disk, the node joins their cluster, or
    * creates it with them. Afterwards, the members stored on disk apply, and the peers only provide addresses.

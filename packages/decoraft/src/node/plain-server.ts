@@ -8,7 +8,6 @@ import {
   DecoraftError,
   runDisposer,
   secureRandom,
-  SHUTDOWN_TIMEOUT_MS,
   systemClock,
 } from '../toolkit/base/index.js';
 import { API_PATH, PLAIN_SERVER_SERVICE, type PlainServerReport } from '../toolkit/protocol/index.js';
@@ -26,6 +25,7 @@ import { type Environment, readEnvironment, resolveAddresses } from './environme
 import type { PlainServerOptions } from './options.js';
 import { assertNotIntercepted } from './program.js';
 import { createServer, registerServices } from './serve-services.js';
+import { Shutdown } from './shutdown.js';
 
 /** A running server without a Raft group. */
 export interface PlainServer extends Pick<DecoraftNode, 'health' | 'http' | 'monitor' | 'server'> {
@@ -63,7 +63,7 @@ export async function startPlainServer(
     problems: (await monitor.checkCluster()).problems,
   });
   server.register(PLAIN_SERVER_SERVICE, createFunctionService({ report }));
-  const { origins = [], shutdownTimeoutMs = SHUTDOWN_TIMEOUT_MS } = options;
+  const { origins = [] } = options;
   const withoutGroups = { groups: new Map(), listServed: () => [] };
   const http = createHttpApi({
     ...withoutGroups,
@@ -75,10 +75,10 @@ export async function startPlainServer(
     server,
   });
   if (options.http) server.serveApi(API_PATH, http.handle);
+  const shutdown = new Shutdown({ server, http, health, timeoutMs: options.shutdownTimeoutMs });
   const close = async (): Promise<void> => {
-    health?.drain();
-    await http.close();
-    await server.close({ drainMs: shutdownTimeoutMs });
+    await shutdown.finish();
+    await server.close();
   };
   const checks = new StartChecks(server, logger, () => []);
   try {

@@ -1,8 +1,9 @@
 /** Follows the requests of the program's own HTTP servers, so that a signal can wait for their responses. */
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
-import type { Server, ServerResponse } from 'node:http';
+import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import { Server as NetServer, type Socket } from 'node:net';
-import { isRpcHttpServer } from '../toolkit/rpc/server/index.js';
+import { hasDispensableBody } from '../toolkit/rpc/server/dispensable-bodies.js';
+import { isRpcHttpServer, LAST_BODY_MS } from '../toolkit/rpc/server/index.js';
 
 /** Node.js publishes here for each server of `node:http` and `node:https`, whichever framework created it. */
 const REQUEST_CHANNEL = 'http.server.request.start';
@@ -20,6 +21,7 @@ export class ProgramRequests {
   readonly #responses = new Map<Socket, ServerResponse>();
   #onIdle: (() => void) | undefined;
   #closesServers = false;
+  #isDraining = false;
 
   /** The number of connections that wait for a response. */
   get count(): number {
@@ -41,11 +43,14 @@ export class ProgramRequests {
    */
   async drain(closesServers: boolean): Promise<void> {
     this.#closesServers = closesServers;
+    this.#isDraining = true;
+    for (const { req } of this.#responses.values()) limitBody(req);
     if (closesServers) {
       for (const response of this.#responses.values()) response.shouldKeepAlive = false;
       for (const server of this.#servers) stopListening(server);
     }
     if (this.count > 0) await new Promise<void>((resolve) => (this.#onIdle = resolve));
+    this.#isDraining = false;
     if (closesServers) for (const server of this.#servers) server.closeIdleConnections();
   }
 
@@ -61,6 +66,7 @@ export class ProgramRequests {
     response.once('close', () => {
       if (this.#responses.get(socket) === response) this.#delete(socket);
     });
+    if (this.#isDraining) limitBody(response.req);
     if (!this.#closesServers) return;
     response.shouldKeepAlive = false;
     stopListening(server);
@@ -70,6 +76,15 @@ export class ProgramRequests {
     this.#responses.delete(socket);
     if (this.count === 0) this.#onIdle?.();
   }
+}
+
+/** Any stranger can begin a request of the login, so its body must not delay a shutdown. */
+function limitBody(request: IncomingMessage): void {
+  if (request.complete) return;
+  const disconnect = (): void => {
+    if (hasDispensableBody(request) && !request.complete) request.socket.destroy();
+  };
+  setTimeout(disconnect, LAST_BODY_MS).unref();
 }
 
 /** The `close` of an HTTP server would also destroy a connection whose response has ended, but is not sent yet. */

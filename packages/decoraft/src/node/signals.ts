@@ -3,13 +3,13 @@ import { ProgramRequests } from './program-requests.js';
 const SIGNALS = ['SIGTERM', 'SIGINT'] as const;
 
 /** The HTTP requests of the program at a signal. */
-export interface Shutdown {
+export interface RequestsAtSignal {
   /** Resolves when the program's servers have sent all responses. */
   readonly responded: Promise<void>;
   readonly countRequests: () => number;
 }
 
-type Close = (shutdown: Shutdown) => Promise<void>;
+type Close = (requests: RequestsAtSignal) => Promise<void>;
 
 /** One function for each node of this process that closes on a signal. */
 const closers = new Set<Close>();
@@ -45,8 +45,8 @@ function handleSignal(signal: NodeJS.Signals): void {
 async function stop(shouldExit: boolean): Promise<void> {
   isStopping = true;
   // A program that listens for the signal closes its servers itself.
-  const shutdown = { responded: requests.drain(shouldExit), countRequests: () => requests.count };
-  const results = await Promise.allSettled(Array.from(closers, (close) => close(shutdown)));
+  const running = { responded: requests.drain(shouldExit), countRequests: () => requests.count };
+  const results = await Promise.allSettled(Array.from(closers, (close) => close(running)));
   isStopping = false;
   if (results.some(({ status }) => status === 'rejected')) process.exitCode = 1;
   if (shouldExit) process.exit();

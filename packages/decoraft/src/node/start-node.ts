@@ -39,7 +39,8 @@ import { type PlainServer, startPlainServer } from './plain-server.js';
 import { offerProgram } from './program.js';
 import { rethrowRefusal } from './refusals.js';
 import { assertSafeguards, listDropped, listSafeguards } from './safeguards.js';
-import { closeOnSignal, type Shutdown } from './signals.js';
+import { beginShutdown } from './shutdown.js';
+import { closeOnSignal, type RequestsAtSignal } from './signals.js';
 
 /** Names the program's requests among the workers. */
 const REQUESTS = 'HTTP requests';
@@ -90,17 +91,17 @@ async function start(options: NodeOptions | PlainServerOptions): Promise<Decoraf
 }
 
 /** Also covers the start, because the first process of a container ignores signals without a listener. */
-async function withSignals<Started extends Pick<DecoraftNode, 'close' | 'health'>>(
+async function withSignals<Started extends Pick<DecoraftNode, 'close' | 'server'>>(
   starting: Promise<Started>,
   options: Pick<NodeOptions, 'logger' | 'shutdownTimeoutMs'>,
 ): Promise<Started> {
   const { logger = stderrLogger(), shutdownTimeoutMs = SHUTDOWN_TIMEOUT_MS } = options;
   let node: Started | undefined;
   const close = (): Promise<void> => starting.then((started) => started.close()).finally(release);
-  const release = closeOnSignal(async (shutdown) => {
-    node?.health?.drain();
+  const release = closeOnSignal(async (requests) => {
+    if (node) beginShutdown(node.server);
     // A request may call this node, and a job may need it for its acknowledgement.
-    await finishWork(shutdown, shutdownTimeoutMs, logger);
+    await finishWork(requests, shutdownTimeoutMs, logger);
     await Promise.all(processWorkers.sayFarewells());
     const closing = close();
     closing.catch((err: unknown) => logger.log('error', 'could not close the node', { err }));
@@ -117,13 +118,13 @@ async function withSignals<Started extends Pick<DecoraftNode, 'close' | 'health'
 }
 
 /** The requests count as a worker, so that the wait also covers the jobs that they start. */
-async function finishWork(shutdown: Shutdown, timeoutMs: number, logger: Logger): Promise<void> {
-  void processWorkers.run(REQUESTS, () => shutdown.responded);
+async function finishWork(requests: RequestsAtSignal, timeoutMs: number, logger: Logger): Promise<void> {
+  void processWorkers.run(REQUESTS, () => requests.responded);
   const unfinished = await processWorkers.stop(timeoutMs);
   const jobs = unfinished.filter((name) => name !== REQUESTS);
   if (jobs.length > 0) logger.log('warn', describeUnfinished(jobs, 'shutdownTimeoutMs', timeoutMs));
   if (!unfinished.includes(REQUESTS)) return;
-  const problem = `closing after ${timeoutMs} ms in the middle of ${shutdown.countRequests()} HTTP request(s)`;
+  const problem = `closing after ${timeoutMs} ms in the middle of ${requests.countRequests()} HTTP request(s)`;
   logger.log('warn', `${problem}; raise shutdownTimeoutMs to wait longer`);
 }
 

@@ -24,7 +24,6 @@ const IDLE_MS = 10_000;
 const SESSION_TIMEOUT_MS = 30_000;
 /** See {@link Caller.maxDetachedSessions}. */
 const MAX_DETACHED_SESSIONS = 1_000;
-const DRAIN_MS = 2_000;
 /** The unread items of a stream are in the memory of this node. Without a network, a small window costs no time. */
 const STREAM_WINDOW_BYTES = 8_192;
 
@@ -47,6 +46,7 @@ export class Callers {
   readonly #options: CallersOptions;
   readonly #callers = new Map<string, Caller>();
   #isClosed = false;
+  #endsStreams = false;
 
   constructor(options: CallersOptions) {
     this.#options = options;
@@ -68,13 +68,27 @@ export class Callers {
     const forget = (): void => void this.#callers.delete(key);
     caller = new Caller(this.#options, { ...sender, certificate, token }, forget);
     this.#callers.set(key, caller);
+    if (this.#endsStreams) caller.endStreams();
     return caller;
   }
 
-  /** Ends all streams, waits briefly for running calls, and closes the sessions. */
-  async close(): Promise<void> {
+  get size(): number {
+    return this.#callers.size;
+  }
+
+  /** Ends all streams, and refuses new ones. */
+  endStreams(): void {
+    this.#endsStreams = true;
+    for (const caller of this.#callers.values()) caller.endStreams();
+  }
+
+  refuseRequests(): void {
     this.#isClosed = true;
-    await Promise.all(Array.from(this.#callers.values(), (caller) => caller.drain()));
+  }
+
+  /** Cancels the running calls, and closes the sessions. */
+  async close(): Promise<void> {
+    await Promise.all(Array.from(this.#callers.values(), (caller) => caller.close()));
   }
 }
 
@@ -110,7 +124,7 @@ interface Credentials extends Pick<ApiRequest, 'certificate' | 'remoteAddress'> 
 export class Caller {
   /** Rejects with the reason why the node has refused the client. */
   readonly connected: Promise<Cluster>;
-  /** Called when the client ends. */
+  /** Called by {@link endStreams}. */
   readonly streams = new Set<() => void>();
   /** By group: the sessions of ended streams of events, with the time of that end. The oldest first. */
   readonly detachedSessions = new Map<string, Map<SessionId, number>>();
@@ -127,6 +141,7 @@ export class Caller {
   #running = 0;
   #wasUsed = false;
   #hasEnded = false;
+  #acceptsStreams = true;
 
   constructor(options: CallersOptions, credentials: Credentials, forget: () => void) {
     this.#options = options;
@@ -138,6 +153,10 @@ export class Caller {
 
   get hasEnded(): boolean {
     return this.#hasEnded;
+  }
+
+  get acceptsStreams(): boolean {
+    return this.#acceptsStreams;
   }
 
   get #identified(): IdentifiedConnection {
@@ -189,12 +208,16 @@ export class Caller {
     this.#running -= 1;
   }
 
-  async drain(): Promise<void> {
-    const cluster = await this.connected.catch(() => undefined);
+  /** Ends the streams, and the waits for workflows, because they may never end by themselves. */
+  endStreams(): void {
+    this.#acceptsStreams = false;
+    for (const end of this.streams) end();
+  }
+
+  async close(): Promise<void> {
+    // A client that is still connecting closes itself afterwards.
     this.#end();
-    const timer = this.#options.clock.after(DRAIN_MS, () => void cluster?.close());
-    await cluster?.drain();
-    timer.cancel();
+    await this.#cluster?.close();
   }
 
   async #connect(): Promise<Cluster> {
@@ -266,6 +289,6 @@ export class Caller {
     this.#hasEnded = true;
     this.#timer?.cancel();
     this.#forget();
-    for (const end of this.streams) end();
+    this.endStreams();
   }
 }

@@ -11,7 +11,7 @@ import {
   ThrottledLogger,
   withoutRetryAdvice,
 } from '../../toolkit/base/index.js';
-import type { Cluster, MachineCall } from '../../toolkit/client/index.js';
+import type { Cluster, MachineCall, ServiceCall } from '../../toolkit/client/index.js';
 import {
   API_PATH,
   type ApiOperation,
@@ -51,14 +51,17 @@ import {
   type ApiResponse,
   type Intake,
   isLocalRequest,
+  LAST_BODY_MS,
   NodeRequest,
   type Pass,
   type RpcServer,
+  RunningWork,
   serveFetch,
   serveNode,
 } from '../../toolkit/rpc/server/index.js';
 import { REFLECTION_SERVICE } from '../../toolkit/service/standard/index.js';
 import { estimateHeapBytes, quote, readJson, readQuery } from './arguments.js';
+import { Bodies } from './bodies.js';
 import type { LedGroup } from './call-window.js';
 import { type Caller, Callers, type CallersOptions } from './callers.js';
 import { HttpError, toProblemResponse } from './problems.js';
@@ -125,6 +128,7 @@ interface Exchange {
   /** Set when a command or the method of a service is about to start. */
   mayHaveEffect: boolean;
   readonly request: ApiRequest;
+  readonly bodies: Bodies;
   readonly pass: Pass;
   readonly caller: Caller;
   readonly cluster: Cluster;
@@ -154,11 +158,17 @@ export class HttpApi implements HttpHandlers {
   readonly #options: HttpApiOptions;
   readonly #callers: Callers;
   readonly #logger: Logger;
+  readonly #bodies: Bodies;
+  /** The requests whose response has not been sent. A stream only counts until it is open. */
+  readonly #requests = new RunningWork();
+  /** The open streams on the program's own servers, for whose responses a signal waits. */
+  readonly #mountedStreams = new Set<ApiRequest>();
   #routes: Routes | undefined;
 
   constructor(options: HttpApiOptions) {
     this.#options = options;
     this.#callers = new Callers(options);
+    this.#bodies = new Bodies(options.clock);
     this.#logger = new ThrottledLogger(options.logger, options.clock);
   }
 
@@ -175,6 +185,31 @@ export class HttpApi implements HttpHandlers {
 
   readonly #handleMounted = (request: ApiRequest): Promise<ApiResponse> => this.#handle(request, true);
 
+  get hasCallers(): boolean {
+    return this.#callers.size > 0 || this.#requests.count > 0;
+  }
+
+  get requestCount(): number {
+    return this.#requests.count;
+  }
+
+  /** Ends the requests that may never end by themselves, such as streams and those with an unfinished body. */
+  endStreams(): void {
+    this.#callers.endStreams();
+    this.#bodies.stop();
+    if (this.#mountedStreams.size === 0) return;
+    // A client that no longer reads would never take the last event.
+    this.#options.clock.after(LAST_BODY_MS, () => {
+      for (const request of this.#mountedStreams) request.disconnect?.();
+    });
+  }
+
+  /** Refuses new requests, and resolves when the others have their responses. */
+  finish(): Promise<void> {
+    this.#callers.refuseRequests();
+    return this.#requests.whenIdle();
+  }
+
   /** See {@link Callers.close}. */
   close(): Promise<void> {
     return this.#callers.close();
@@ -184,6 +219,7 @@ export class HttpApi implements HttpHandlers {
     const origin = getHeader(request, 'origin');
     const isListed = origin !== undefined && this.#options.origins.includes(origin);
     let response: ApiResponse;
+    this.#requests.count += 1;
     try {
       this.#checkSender(request, isListed, isMounted);
       response =
@@ -193,6 +229,7 @@ export class HttpApi implements HttpHandlers {
     } catch (thrown) {
       response = toProblemResponse(this.#toPublicError(thrown));
     }
+    this.#followResponse(request, response, isMounted);
     if (!isListed) return response;
     const cors = {
       'access-control-allow-origin': origin,
@@ -200,6 +237,16 @@ export class HttpApi implements HttpHandlers {
       'access-control-expose-headers': 'retry-after',
     };
     return { ...response, headers: { ...response.headers, ...cors, vary: 'origin' } };
+  }
+
+  /** Records what remains to be sent, for a shutdown. */
+  #followResponse(request: ApiRequest, { body }: ApiResponse, isMounted: boolean): void {
+    const isLarge = typeof body === 'string' && body.length > SMALL_BODY_LENGTH;
+    if (isLarge && !request.ended.aborted) onAbort(request.ended, () => this.#requests.end());
+    else this.#requests.end();
+    if (typeof body === 'string' || !isMounted || request.ended.aborted) return;
+    this.#mountedStreams.add(request);
+    onAbort(request.ended, () => this.#mountedStreams.delete(request));
   }
 
   /** Keeps web pages from using the network position or the certificate of their reader. */
@@ -234,7 +281,7 @@ export class HttpApi implements HttpHandlers {
   async #serve(request: ApiRequest, caller: Caller): Promise<ApiResponse> {
     const cluster = await caller.connected;
     const pass = await caller.begin();
-    const exchange: Exchange = { request, pass, caller, cluster, mayHaveEffect: false };
+    const exchange: Exchange = { request, bodies: this.#bodies, pass, caller, cluster, mayHaveEffect: false };
     let end = (): void => caller.end(pass);
     let response: ApiResponse;
     try {
@@ -303,7 +350,7 @@ export class HttpApi implements HttpHandlers {
   }
 
   #describeStream(call: ApiCall): StreamOptions {
-    const { args, caller, cluster, entity, operation, pass, request, target } = call;
+    const { caller, cluster, entity, operation, pass, request, target } = call;
     const { clock } = this.#options;
     const common = { caller, pass, clock, ended: request.ended, openMs: OPEN_MS };
     if (operation.kind === 'qry')
@@ -313,17 +360,15 @@ export class HttpApi implements HttpHandlers {
         open: (signal) => followQuery(cluster.live(toMachineCall(call)), clock, signal),
       };
     if (!target.group && operation.kind === 'sub') {
-      const service = { name: target.name, id: target.id! };
-      const event = { service, method: operation.id, name: operation.name, args };
-      const services = cluster.services.at({ getAddress: () => caller.address });
       return {
         ...common,
-        open: (signal) => followServiceEvents(services.subscribe(event, { signal }), signal),
+        open: (signal) =>
+          followServiceEvents(getServices(call).subscribe(toServiceCall(call), { signal }), signal),
       };
     }
     if (!target.group) {
       const open = (signal: AbortSignal) =>
-        toMessages(getService(call).stream(operation.name, args, { signal }));
+        toMessages(getServices(call).stream(toServiceCall(call), { signal }));
       return { ...common, openMs: SERVICE_OPEN_MS, serviceMethod: `${target.name}.${operation.name}`, open };
     }
     const { group, limits } = target.group;
@@ -465,7 +510,7 @@ function checkMethod({ method, path }: ApiRequest, methods: readonly string[]): 
 }
 
 async function readArguments(
-  { pass, request }: Exchange,
+  { bodies, pass, request }: Exchange,
   { operation, target: { types } }: Route,
   intake: Intake,
 ): Promise<readonly unknown[]> {
@@ -477,7 +522,7 @@ async function readArguments(
   if (request.method === 'GET') return parse(request.query, () => readQuery(request.query, operation, types));
   if (request.query !== '') throw createRefusal('InvalidArgument', 'POST takes its arguments in the body');
   const isTooLarge = Number(getHeader(request, 'content-length')) > intake.maxBytes;
-  const bytes = isTooLarge ? undefined : await request.readBody(intake);
+  const bytes = isTooLarge ? undefined : await bodies.read(request, intake);
   if (!bytes) {
     const message = `the body has more than ${intake.maxBytes} bytes; send less, or raise quotas.argumentBytes for a user`;
     throw new HttpError(413, 'InvalidArgument', message);
@@ -503,13 +548,18 @@ function isStream({ awaited, operation: { kind, name }, request }: ApiCall): boo
 }
 
 function callOnce(call: ApiCall): Promise<unknown> {
-  const { args, cluster, operation, request } = call;
+  const { cluster, operation, request } = call;
   // The requests of a user share one connection, although HTTP gives them no order.
   if (operation.kind === 'qry') return cluster.query(toMachineCall(call), { overtakeCommands: true });
   const key = getHeader(request, 'idempotency-key');
   if (operation.kind === 'cmd')
     return key === undefined ? cluster.command(toMachineCall(call)) : runKeyed(call, key);
-  if (key === undefined) return getService(call).call(operation.name, args, { signal: request.ended });
+  // An HTTP client names no deadline, and disconnects when it no longer waits.
+  if (key === undefined)
+    return getServices(call).call(
+      { ...toServiceCall(call), hasNoTimeLimit: true },
+      { signal: request.ended },
+    );
   throw createRefusal(
     'InvalidArgument',
     `${operation.name} is a method of a service, but only commands take an Idempotency-Key`,
@@ -519,7 +569,7 @@ function callOnce(call: ApiCall): Promise<unknown> {
 async function callAndAwait(call: ApiCall, status: ApiOperation): Promise<unknown> {
   if (call.operation !== status) await callOnce(call);
   const query = toMachineCall({ ...call, operation: status, contract: undefined, args: [call.entity] });
-  return awaitResult(call.cluster, call.request, query);
+  return awaitResult(call, query);
 }
 
 async function runKeyed(call: ApiCall, key: string): Promise<unknown> {
@@ -583,8 +633,12 @@ function encodeCall({ args, operation, target }: ApiCall): Call {
   };
 }
 
-function getService({ caller, cluster, target: { id, name } }: ApiCall) {
-  return cluster.node(caller.address).service(id === undefined ? name : { id, name });
+function getServices({ caller, cluster }: ApiCall) {
+  return cluster.services.at({ getAddress: () => caller.address });
+}
+
+function toServiceCall({ args, operation, target }: ApiCall): ServiceCall {
+  return { service: { name: target.name, id: target.id! }, method: operation.id, name: operation.name, args };
 }
 
 /** @throws DecoraftError `Overloaded`; `Indeterminate` if the call has had its effect by now. */

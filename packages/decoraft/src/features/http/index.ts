@@ -7,7 +7,7 @@
  *
  * 1. `http-api.ts`: checks the sender, finds the operation, passes the gate, and calls it.
  * 2. `callers.ts`: one client per token. `call-window.ts`: refuses its requests under overload.
- * 3. `arguments.ts`: named arguments in a URL or a body. `problems.ts`: errors.
+ * 3. `arguments.ts`: named arguments in a URL or a body. `bodies.ts`: reads a body. `problems.ts`: errors.
  * 4. `streams.ts`: server-sent events. `subscriptions.ts`: events that resume on any node.
  * 5. `runs.ts`: requests that await a workflow.
  *

@@ -56,7 +56,7 @@ export async function openStream(options: StreamOptions): Promise<ApiResponse> {
   const stopping = new AbortController();
   // The first read of a stream may reject with this reason, which then becomes the response.
   const stop = (): void => stopping.abort(toStartedError(createEndedError(), options));
-  if (ended.aborted || caller.hasEnded) throw createEndedError();
+  if (ended.aborted || !caller.acceptsStreams) throw createEndedError();
   const source = options.open(stopping.signal);
   caller.streams.add(stop);
   onAbort(ended, () => {

@@ -51,6 +51,8 @@ export interface ServiceCall {
   readonly encode?: ArgumentsEncoder | undefined;
   /** The stream sent by the caller, if the method takes one. A stream of Node.js or of the web is closed with the call. */
   readonly source?: AsyncIterable<unknown>;
+  /** @internal Removes the default of `timeoutMs`, for a caller that ends the call with its signal. */
+  readonly hasNoTimeLimit?: boolean;
 }
 
 /** The target of service calls: any connected node of a cluster, or a specific one. */
@@ -533,7 +535,8 @@ class UnaryCall implements Resolvers<Uint8Array> {
     this.#args = encodeArguments(call, request);
     this.#ids = getServiceIds(call);
     // Sending a stream may take any length of time.
-    const { timeoutMs = this.#source ? Infinity : DEFAULT_TIMEOUT_MS } = request.options;
+    const { timeoutMs = this.#source || call.hasNoTimeLimit ? Infinity : DEFAULT_TIMEOUT_MS } =
+      request.options;
     this.#deadlineMs = options.clock.monotonicMs() + timeoutMs;
   }
 

@@ -2,6 +2,7 @@ import { FIRST_MESSAGE_HEADER } from './connection.js';
 import { connect } from 'node:net';
 import { WebSocket } from 'ws';
 import { BufferPool } from './buffer-pool.js';
+import { addOwnClient } from './own-clients.js';
 import { connectWithRing } from './read-ring.js';
 import type * as ClientTls from './security/client-tls.js';
 import { SHARES_SOCKET, ShortFrames } from './short-frames.js';
@@ -19,6 +20,7 @@ class UnmaskedWebSocket extends WebSocket {
 
   constructor(url: string, protocols: string[], options: WebSocketOptions) {
     super(url, protocols, { ...options, generateMask: (mask) => void mask.writeInt32LE(0) });
+    this.once('upgrade', ({ socket }) => addOwnClient(socket));
     if (SHARES_SOCKET)
       this.once('upgrade', ({ socket }) => (this.shortFrames = new ShortFrames(this, socket, 'client')));
   }

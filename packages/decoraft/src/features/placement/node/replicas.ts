@@ -10,7 +10,7 @@ import {
 import { bootstrapLog, GroupRelay } from '../../../toolkit/host/index.js';
 import { createHeartbeatRelay, Heartbeats, heartbeatServiceName } from '../../membership/server/index.js';
 import { type Finding, groupServiceName } from '../../../toolkit/protocol/index.js';
-import { serviceId } from '../../../toolkit/rpc/index.js';
+import { serviceId, toUrgentService } from '../../../toolkit/rpc/index.js';
 import type { RpcServer } from '../../../toolkit/rpc/server/index.js';
 import { isRepairable, type NodeLog, type ReplicaStore } from '../../../toolkit/storage/index.js';
 import type { GroupDescription, NodeGroups } from './node-groups.js';
@@ -311,7 +311,7 @@ export class Replicas {
       server.unregister(heartbeatServiceName(name));
       server.register(
         heartbeatServiceName(name),
-        new Heartbeats(undefined, createHeartbeatRelay(name, view)),
+        toUrgentService(new Heartbeats(undefined, createHeartbeatRelay(name, view))),
       );
     } catch (thrown) {
       groups.logger.log('error', 'cannot relay the calls of a group', {

@@ -290,9 +290,12 @@ export class ServerConnection implements ConnectionEvents {
     if (!this.#hasEnded && this.#dispatcher) writePayload(this.#batcher, 'silence', 0, payload);
   }
 
-  stopStreams(serviceId: number): void {
-    const reason = new DecoraftError('Unavailable', 'the service is no longer registered');
+  stopStreams(reason: DecoraftError, serviceId: number): void {
     this.#dispatcher?.stopStreams(reason, serviceId);
+  }
+
+  stopMethods(reason: DecoraftError): void {
+    this.#dispatcher?.stopMethods(reason);
   }
 
   /** Sends all pending responses and closes the connection. */

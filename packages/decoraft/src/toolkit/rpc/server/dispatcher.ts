@@ -33,6 +33,7 @@ import {
 import { createNoTimeError, type WorkScheduler } from '../work-scheduler.js';
 import type { ResponseWriter } from './connection.js';
 import type { HandlerWrapper } from './rpc-server.js';
+import type { RunningWork, ServiceDrain } from './service-drain.js';
 import type { RegisteredMethod, ServiceRegistry } from './service-registry.js';
 import { type ActiveStream, IncomingRequestStreams, runStream, type StreamingMethod } from './streams.js';
 import { createLateStartError, WaitingRequests } from './waiting-requests.js';
@@ -73,6 +74,7 @@ export interface ServerScope {
   readonly scheduler: WorkScheduler;
   /** Whether new requests are refused because the server is closing. */
   readonly isDraining: boolean;
+  readonly drain: ServiceDrain;
   /** Counts the calls of `RpcServer.reportMemberChange`. */
   memberChanges: number;
   /** See `RpcServer.setRoutes`. */
@@ -96,6 +98,13 @@ export interface DispatcherOptions {
   readonly onError: (thrown: unknown) => void;
 }
 
+interface PendingCall {
+  readonly call: IncomingCall;
+  readonly fullName: string;
+  /** Counts the handler, if it is a method of the application. */
+  readonly work: RunningWork | undefined;
+}
+
 /** Kind of method that each kind of request expects. */
 const METHOD_KIND = {
   call: 'unary',
@@ -114,7 +123,7 @@ export class Dispatcher {
   readonly #whenWritable: () => Promise<void> | undefined;
   readonly #deadlines: DeadlineTimer;
   /** Requests that await a response. */
-  readonly #calls = new Map<number, { readonly call: IncomingCall; readonly fullName: string }>();
+  readonly #calls = new Map<number, PendingCall>();
   readonly #streams = new Map<number, ActiveStream>();
   readonly #requestStreams: IncomingRequestStreams;
   readonly #limiter: ConnectionLimiter;
@@ -123,6 +132,7 @@ export class Dispatcher {
   /** Handlers that have not settled, including those of cancelled requests. */
   #callCount = 0;
   #streamCount = 0;
+  #work: RunningWork | undefined;
 
   constructor({ scope, identified, responses, connection, whenWritable, onError }: DispatcherOptions) {
     this.#identified = identified;
@@ -162,10 +172,16 @@ export class Dispatcher {
    * @param hasTurn Whether the scheduler is already running this code, so that the request must not wait again.
    */
   request(frame: RequestFrame, hasTurn: boolean): void {
-    const { registry, scheduler } = this.#scope;
+    const { drain, registry, scheduler } = this.#scope;
     try {
       if (this.#scope.isDraining) throw new DecoraftError('Unavailable', SHUTTING_DOWN);
       const registered = registry.resolve(frame.service, frame.method);
+      if (
+        drain.stage !== 'everything' &&
+        registered.isOfApplication &&
+        !drain.accepts(frame, this.#getWork())
+      )
+        throw new DecoraftError('Unavailable', SHUTTING_DOWN);
       if (hasTurn || registered.bare.scheduling === 'none') this.#start(frame, registered);
       else if (scheduler.mayRunNow(frame.service))
         scheduler.runNow(() => this.#start(frame, registered), frame.service, this.#connection.id);
@@ -214,6 +230,11 @@ export class Dispatcher {
     }
   }
 
+  /** Ends the running methods of the application, and sends `reason` to their callers. */
+  stopMethods(reason: DecoraftError): void {
+    for (const [requestId, { work }] of this.#calls) if (work) this.#fail(requestId, reason);
+  }
+
   /** Ends the streams of a backend's revoked users. The connection stays open for the others. */
   stopRevokedStreams(): void {
     for (const [requestId, { call }] of this.#streams) {
@@ -228,6 +249,11 @@ export class Dispatcher {
     this.#requestStreams.clear();
     this.#waiting.removeCalls();
     for (const requestId of [...this.#calls.keys(), ...this.#streams.keys()]) this.#drop(requestId, reason);
+  }
+
+  /** Not set in the constructor: a hello may arrive before a client of this process has recorded its socket. */
+  #getWork(): RunningWork {
+    return (this.#work ??= this.#scope.drain.getWork(this.#connection.remoteAddress));
   }
 
   #start(frame: RequestFrame, registered: RegisteredMethod): void {
@@ -264,7 +290,10 @@ export class Dispatcher {
       release();
       return responses.reply(requestId, result, fullName);
     }
-    this.#calls.set(requestId, { call, fullName });
+    const work = registered.isOfApplication ? this.#getWork() : undefined;
+    if (work) work.count += 1;
+    const pending = { call, fullName, work };
+    this.#calls.set(requestId, pending);
     this.#callCount += 1;
     this.#deadlines.note(call.deadlineMs);
     if (runsApplicationCode(registered)) {
@@ -275,9 +304,9 @@ export class Dispatcher {
     }
     // The closures live as long as the handler: they capture the number of bytes, not the payload itself.
     Promise.resolve(result).then(
-      (reply) => this.#settle(requestId, call, release, () => responses.reply(requestId, reply, fullName)),
+      (reply) => this.#settle(requestId, pending, release, () => responses.reply(requestId, reply, fullName)),
       (thrown: unknown) =>
-        this.#settle(requestId, call, release, () => responses.fail(requestId, thrown, fullName)),
+        this.#settle(requestId, pending, release, () => responses.fail(requestId, thrown, fullName)),
     );
   }
 
@@ -504,11 +533,11 @@ export class Dispatcher {
   }
 
   /** Handles a settled handler. Sends the response only if the request is still pending. */
-  #settle(requestId: number, call: IncomingCall, release: () => void, respond: () => void): void {
+  #settle(requestId: number, pending: PendingCall, release: () => void, respond: () => void): void {
     this.#callCount -= 1;
     release();
-    const pending = this.#calls.get(requestId);
-    if (pending?.call !== call) return;
+    pending.work?.end();
+    if (this.#calls.get(requestId) !== pending) return;
     this.#calls.delete(requestId);
     respond();
     this.#maybeIdle();

@@ -16,6 +16,8 @@ export interface ApiRequest extends HttpRequest {
   readonly seat?: Seat | undefined;
   /** May be called once. Returns `undefined` above `intake.maxBytes`. Throws like `intake.hold`. */
   readBody(intake: Intake): Promise<Uint8Array | undefined>;
+  /** Closes the connection without the rest of the response. A handler of the Fetch standard cannot do that. */
+  disconnect?(): void;
 }
 
 export interface ApiResponse {
@@ -98,6 +100,10 @@ export class NodeRequest implements ApiRequest {
     if (this.#response?.destroyed) controller.abort();
     else this.#response?.once('close', () => controller.abort());
     return (this.#ended = controller.signal);
+  }
+
+  disconnect(): void {
+    this.#response?.destroy();
   }
 
   readBody(intake: Intake): Promise<Uint8Array | undefined> {

@@ -4,6 +4,7 @@
  * For Node only. Reading order:
  *
  * 1. `rpc-server.ts`: listens, accepts connections, shuts down. `options.ts` has its defaults and checks.
+ *    `service-drain.ts` lets the services of the application end first.
  * 2. `connection.ts`: hello, frames, backpressure and keep-alive of one connection.
  * 3. `dispatcher.ts`, `streams.ts`: pass requests to handlers and send the results; limits and deadlines.
  *    On a busy server, requests wait in `waiting-requests.ts` for their turn in `../work-scheduler.ts`.
@@ -26,6 +27,7 @@ export type { HttpHandler, HttpRequest, HttpResponse } from './http-routes.js';
 export { type RpcServerOptions, SERVER_TYPES, type SimulatedHost, simulation } from './options.js';
 export { isRpcHttpServer } from './websocket-listener.js';
 export { type HandlerWrapper, RpcServer } from './rpc-server.js';
+export { LAST_BODY_MS, RunningWork } from './service-drain.js';
 export { stderrLogger } from './stderr-logger.js';
 export type {
   MethodDescription,

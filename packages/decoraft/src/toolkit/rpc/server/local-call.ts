@@ -5,11 +5,13 @@ import {
   DecoraftError,
   NO_METADATA,
   type Principal,
+  rejectOnAbort,
   runWithoutContext,
   withTimeout,
 } from '../../base/index.js';
 import { type CallContext, type InputMeter } from '../service.js';
 import type { WorkScheduler } from '../work-scheduler.js';
+import type { ServiceDrain } from './service-drain.js';
 import type { ServiceRegistry } from './service-registry.js';
 
 export interface LocalCall {
@@ -27,6 +29,7 @@ export interface LocalCall {
 
 interface LocalScope {
   readonly clock: Clock;
+  readonly drain: ServiceDrain;
   readonly registry: ServiceRegistry;
   readonly scheduler: WorkScheduler;
   readonly handlerWrapper: (<Result>(handle: () => Result) => Result) | undefined;
@@ -40,10 +43,12 @@ const NO_METER: InputMeter = { account: undefined, decode: (read) => read(), rel
  * `DeadlineExceeded`; with the reason of the signal; and with `Unimplemented` or `Overloaded` if it has not run.
  */
 export async function callLocally(
-  { clock, handlerWrapper, registry, scheduler }: LocalScope,
+  { clock, drain, handlerWrapper, registry, scheduler }: LocalScope,
   call: LocalCall,
 ): Promise<Uint8Array> {
   const { idempotencyKey, payload, principal, signal, timeoutMs } = call;
+  // A refusal would count as a failed attempt. The signal aborts when this node, which is closing, stops leading.
+  if (drain.stage === 'nothing') return rejectOnAbort(new Promise<never>(() => undefined), signal);
   const { duration, fullName, method, readsContext, serviceLimiter } = registry.resolve(
     registry.getId(call.service),
     registry.getMethodId(call.service, call.method),
@@ -93,11 +98,14 @@ export async function callLocally(
       'DeadlineExceeded',
       `${fullName} did not respond within ${timeoutMs} ms; if it needs more, raise timeoutMs`,
     );
+  drain.local.count += 1;
   try {
     return await withTimeout(clock, timeoutMs, result, createError, signal);
   } catch (thrown) {
     ended.abort(thrown);
     result.then(call.onLateResult, () => undefined);
     throw thrown;
+  } finally {
+    drain.local.end();
   }
 }

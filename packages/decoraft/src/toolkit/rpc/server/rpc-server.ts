@@ -35,11 +35,12 @@ import type { VisitorRoom } from '../visitors/room.js';
 import { webSocketDialer } from '../websocket-dialer.js';
 import { WorkScheduler } from '../work-scheduler.js';
 import { ServerConnection, TOO_MANY_UNSENT } from './connection.js';
-import type { ServerScope } from './dispatcher.js';
+import { type ServerScope, SHUTTING_DOWN } from './dispatcher.js';
 import type { ApiHandler } from './http-exchange.js';
 import { type HttpHandler, type HttpRequest, HttpRoutes } from './http-routes.js';
 import { callLocally, type LocalCall } from './local-call.js';
 import { type ResolvedServerOptions, resolveServerOptions, type RpcServerOptions } from './options.js';
+import { ServiceDrain } from './service-drain.js';
 import {
   type ServiceDescription,
   type ServiceOptions,
@@ -184,6 +185,7 @@ export class RpcServer {
       clock,
       logger,
       memberChanges: 0,
+      drain: new ServiceDrain(),
       get isDraining() {
         return isDraining();
       },
@@ -401,7 +403,30 @@ export class RpcServer {
     const id = this.#registry.unregister(name);
     if (id === undefined) return;
     this.#revision += 1;
-    for (const connection of this.#connections) connection.stopStreams(id);
+    const reason = new DecoraftError('Unavailable', 'the service is no longer registered');
+    for (const connection of this.#connections) connection.stopStreams(reason, id);
+  }
+
+  /** The running methods of the application's services. @internal */
+  get drain(): ServiceDrain {
+    return this.#scope.drain;
+  }
+
+  /** Ends the streams and subscriptions of the application's services, and refuses new ones. @internal */
+  endServiceStreams(): void {
+    this.drain.acceptOnly('methods');
+    const reason = new DecoraftError('Unavailable', SHUTTING_DOWN);
+    for (const id of this.#registry.listApplicationIds()) {
+      for (const connection of this.#connections) connection.stopStreams(reason, id);
+    }
+  }
+
+  /** Fails the running calls of the application's services, and refuses new ones. @internal */
+  cancelMethods(): void {
+    this.drain.acceptOnly('nothing');
+    const message = 'the server has shut down before the method ended; raise its shutdownTimeoutMs';
+    const reason = new DecoraftError('Unavailable', message);
+    for (const connection of this.#connections) connection.stopMethods(reason);
   }
 
   /**

@@ -14,7 +14,15 @@ import {
   unreachable,
 } from '../../base/index.js';
 import { type Account, withoutReserve } from '../security/quotas.js';
-import { type CallContext, type Method, methodId, Refusal, type Service, serviceId } from '../service.js';
+import {
+  type CallContext,
+  isBuiltInService,
+  type Method,
+  methodId,
+  Refusal,
+  type Service,
+  serviceId,
+} from '../service.js';
 
 /** A request as interceptors see it. */
 export interface ServerRequest {
@@ -114,6 +122,8 @@ export interface RegisteredMethod {
   readonly bare: Method;
   readonly service: string;
   readonly fullName: string;
+  /** False for the built-in services, which a shutdown needs until its end. */
+  readonly isOfApplication: boolean;
   readonly serviceLimiter: ServiceLimiter | undefined;
   /** Whether the handler or an interceptor may read context variables. */
   readonly readsContext: boolean;
@@ -205,6 +215,13 @@ export class ServiceRegistry {
         access: method.access,
       })),
     }));
+  }
+
+  /** Returns the IDs of the application's services. */
+  listApplicationIds(): readonly number[] {
+    return [...this.#services.values()]
+      .filter(({ methods }) => methods.values().some((each) => each.isOfApplication))
+      .map(({ id }) => id);
   }
 
   /** Returns the durations and stream counts of the methods that have been called, by `service/method`. */
@@ -530,6 +547,8 @@ function indexMethods(
       bare: method,
       service: serviceName,
       fullName: `${serviceName}.${method.name}`,
+      // The urgent heartbeats of the membership have a name without the reserved prefix.
+      isOfApplication: !isBuiltInService(serviceName) && method.scheduling !== 'none',
       serviceLimiter,
       duration: method.kind === 'unary' ? new DurationHistogram() : undefined,
       streams: { open: 0, started: 0, sentItems: 0, receivedItems: 0 },

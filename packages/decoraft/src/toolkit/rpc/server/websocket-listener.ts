@@ -13,6 +13,7 @@ import {
 } from '../connection.js';
 import type { RpcLimits } from '../limits.js';
 import { MemoryEndpoint, registerLocalServer } from '../memory-transport.js';
+import { IN_PROCESS } from '../own-clients.js';
 import type { Seat, Seats } from '../security/seats.js';
 import { getClientCertificate, getSocketKey, type ServerTls } from '../security/server-tls.js';
 import { getRemoteAddress, NodeRequest, serveNode } from './http-exchange.js';
@@ -245,7 +246,7 @@ export function listenLocally(listener: Listener): Listener {
   return {
     async listen(requestedAddress, accept, limits): Promise<BoundListener> {
       const listening = await listener.listen(requestedAddress, accept, limits);
-      const endpoint = new MemoryEndpoint(accept, 'in-process');
+      const endpoint = new MemoryEndpoint(accept, IN_PROCESS);
       const unregister = registerLocalServer(listening.address, endpoint);
       return {
         address: listening.address,
