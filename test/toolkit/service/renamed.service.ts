@@ -1,6 +1,14 @@
 import { event, rpc, RpcService, sub } from 'decoraft';
 
-/** A service whose members had other names in an earlier build. */
+/** The earlier build of {@link Renamed}. */
+export class Original extends RpcService {
+  @sub onHello = event<() => string>();
+
+  @rpc hello(name: string): string {
+    return name;
+  }
+}
+
 export class Renamed extends RpcService {
   @sub({ was: 'onHello' }) onGreeted = event<() => string>();
 

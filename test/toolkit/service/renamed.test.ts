@@ -4,6 +4,7 @@ import { afterEach, expect, it } from 'vitest';
 import { closeAll, later } from '../../support/later.js';
 import { freePeers } from '../../support/node-process.js';
 import { Renamed } from './generated/operations.js';
+import { OriginalClient } from './generated/original.client.js';
 import { RenamedClient } from './generated/renamed.client.js';
 
 afterEach(closeAll);
@@ -16,14 +17,12 @@ async function start() {
 
 it('clients from before and after a rename reach a method and an event', async () => {
   const { cluster } = await start();
-  const [older, newer] = [cluster.service('greeter'), new RenamedClient(cluster, 'greeter')];
-  const first = older.stream('onHello')[Symbol.asyncIterator]();
-  await first.next();
+  const [older, newer] = [new OriginalClient(cluster, 'greeter'), new RenamedClient(cluster, 'greeter')];
   const names: string[] = [];
+  await older.onHello((name) => void names.push(name));
   await newer.onGreeted((name) => void names.push(name));
-  expect([await older.call('hello', ['Ada']), await newer.greet('Bo')]).toEqual(['hello Ada', 'hello Bo']);
-  await expect.poll(() => names).toEqual(['Ada', 'Bo']);
-  expect(JSON.stringify(await first.next())).toContain('Ada');
+  expect([await older.hello('Ada'), await newer.greet('Bo')]).toEqual(['hello Ada', 'hello Bo']);
+  await expect.poll(() => names).toEqual(['Ada', 'Ada', 'Bo', 'Bo']);
 });
 
 it.each(['hello', 'greet'])('HTTP and workflows reach the method as %s', async (name) => {

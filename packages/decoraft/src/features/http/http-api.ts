@@ -290,7 +290,10 @@ export class HttpApi implements HttpHandlers {
       await pass.work(() => undefined);
       response = await this.#respond(exchange);
     } catch (thrown) {
-      response = toProblemResponse(explainCancellation(this.#toPublicError(thrown), caller));
+      // A caller that disconnects is no failure for the log.
+      const hasLeft = request.ended.aborted && thrown === request.ended.reason;
+      const error = hasLeft ? new DecoraftError('Cancelled', 'the caller has left') : this.#toPublicError(thrown);
+      response = toProblemResponse(explainCancellation(error, caller));
     }
     try {
       const { body } = response;
@@ -319,7 +322,7 @@ export class HttpApi implements HttpHandlers {
     const { entity, route } = match;
     const { access, methods, operation, target } = route;
     checkMethod(request, methods);
-    const kind = target.group ? (operation.kind as OperationKind) : 'rpc';
+    const kind = target.group || operation.kind === 'sub' ? (operation.kind as OperationKind) : 'rpc';
     const intake = pass.admitHead(access, { kind, target: target.name, method: operation.name });
     let args = await (isIndex(operation) ? readRange : readArguments)(exchange, route, intake);
     // Requests share a session, in which each refused command makes all later ones repeat.
