@@ -68,6 +68,27 @@ it('the replies of earlier visits do not fill keptBytes', async () => {
   for (let left = 12; left > 0; left--) await expect(visit('ada', 30_000)).resolves.toBeUndefined();
 });
 
+it.each(['the root', 'a part'])('idle sessions in %s keep at most 16 MiB of replies', async (place) => {
+  const { cluster, open, split } = await startSite({
+    auth: ({ token = '' }) => ({ id: token, roles: token === 'job' ? ['decoraft:backend'] : [] }),
+  });
+  if (place === 'a part') await split();
+  const { sessions } = cluster.node('a', place === 'a part' ? 'main--2' : 'main').replica;
+  const desk = getDesk((await open()).page, IN_SECOND);
+  await cluster.during(desk.echo(10));
+  const [ofPage] = sessions.ofPrincipal('ada');
+  for (let left = 12; left > 0; left--) {
+    const { page } = await open('job');
+    await cluster.during(getDesk(page, IN_SECOND).echo(2_000_000));
+    await cluster.during(page.close());
+  }
+  await cluster.pass(3_000, 100);
+  expect(sessions.ofPrincipal('job')).toHaveLength(12);
+  await cluster.pass(4_000, 100);
+  expect(sessions.ofPrincipal('job')).toHaveLength(8);
+  expect(sessions.ofPrincipal('ada')).toEqual([ofPage]);
+});
+
 it('a revocation ends the sessions in a part, whatever their timeout', async () => {
   const revoked = new Set<string>();
   const { cluster, countInPart, visit } = await start({ isRevoked: ({ id }) => revoked.has(id) });
