@@ -1,9 +1,9 @@
 /** Plain servers in the simulator. */
-import type { Cluster } from 'decoraft/client';
+import { type Cluster, connect, DecoraftError } from 'decoraft/client';
 import { Member, Observer } from 'decoraft/membership';
 import { startNode } from 'decoraft/server';
 import { FAULT_KINDS, simulate, type SimulationOptions } from 'decoraft/testing';
-import { Server } from 'node:net';
+import { Server, Socket } from 'node:net';
 import { expect, it, vi } from 'vitest';
 import { createAppClient } from './generated/client.js';
 import { Replica, Rooms } from './generated/operations.js';
@@ -110,6 +110,39 @@ it.each([
   expect(report.operations.failed + report.operations.unknown).toBeGreaterThan(2);
   expect([startCount > 1, lastSeen]).toEqual([restarts, -1]);
 });
+
+it('a server starts again if a fault has failed its start before it listens', async () => {
+  let startCount = 0;
+  const report = await simulate({
+    ...BASE,
+    clients: 1,
+    faults: 'none',
+    async workload({ client, record, round, spawn }) {
+      if (round === 0)
+        spawn(async () => {
+          if (++startCount === 1) throw new DecoraftError('Unavailable', 'no leader found');
+          await startNode({ machines: false, services: { replica: new Replica() }, listen: 'late:1' });
+        });
+      await record('get', () => createAppClient(client.node('late:1')).replica.get('key'));
+    },
+  });
+  expect(startCount).toBe(2);
+  expect(report.operations.returned).toBeGreaterThan(0);
+});
+
+it.each(['a workload', 'a spawned process'])(
+  'connect in %s is refused, and opens no socket',
+  async (place) => {
+    using dial = vi.spyOn(Socket.prototype, 'connect');
+    const open = async () => void (await connect(['127.0.0.1:28200']));
+    const workload: SimulationOptions['workload'] = async ({ spawn }) =>
+      place === 'a workload' ? open() : void spawn(open);
+    await expect(simulate({ ...BASE, faults: 'none', workload })).rejects.toThrow(
+      'cannot open a real socket to 127.0.0.1:28200; use the connection',
+    );
+    expect(dial).not.toHaveBeenCalled();
+  },
+);
 
 it('a simulation refuses the servers that it cannot run', async () => {
   const runWith = (workload: SimulationOptions['workload']) =>

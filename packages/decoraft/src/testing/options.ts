@@ -76,10 +76,10 @@ export interface WorkloadContext {
   /**
    * Starts another process on this client's computer, and calls `main` in it with a connection of its own.
    * `kill` ends the process for good, without any cleanup. Unless it is a server, kill it in `lastRound` at the latest.
+   * If `main` rejects with an error that a fault may cause, it runs again in a new process.
    *
    * If `main` calls `startNode({ machines: false })`, that server listens in the simulated network, and the process
-   * moves to a computer of its own. Faults then crash, freeze and cut it off like a node. After a crash, or if `main`
-   * rejects with an error that a fault may cause, `main` runs again in a new process.
+   * moves to a computer of its own. Faults then crash, freeze and cut it off like a node. After a crash, `main` runs again.
    *
    * @param options With `principals`, a `token` is another principal as JSON.
    */

@@ -122,11 +122,13 @@ export class SpawnedProcess implements SimulatedHost, SimulatedServer {
     };
   }
 
-  /** A real server would exit if a fault had made its start fail, and its supervisor would restart it. */
+  /**
+   * A real process would exit if a fault had made its start fail, and its supervisor would restart it. That also
+   * applies before it listens: a server may first open its ring, for example.
+   */
   #handleFailure(error: unknown): void {
     const { random, world } = this.#options;
     if (!isExpected(error)) return world.fail(error);
-    if (!this.#isServer) return;
     this.kill('killed');
     world.after(millisecondsBetween(random, ...RESTART_MS), 'restart', () => this.start());
   }

@@ -1,4 +1,5 @@
 import { DecoraftError, type Logger, type Random } from '../toolkit/base/index.js';
+import { dialGuard } from '../toolkit/rpc/index.js';
 import { type SimulatedHost, simulation } from '../toolkit/rpc/server/index.js';
 import { SimulatedNetwork } from './network.js';
 import { type EventOwner, type MachineClock, type Randomness, Scheduler } from './scheduler.js';
@@ -111,7 +112,16 @@ export class World {
       const message = 'a simulated server needs a process of its own; start it with `spawn` of the workload';
       throw new DecoraftError('InvalidArgument', message);
     };
+    const { assertMayDial } = dialGuard;
+    dialGuard.assertMayDial = (address) => {
+      if (!current()) return;
+      const message =
+        `connect: a simulated process cannot open a real socket to ${address}; use the connection that the workload ` +
+        'or `spawn` passes to it, and its `node(address)` to reach a server';
+      throw new DecoraftError('InvalidArgument', message);
+    };
     return () => {
+      dialGuard.assertMayDial = assertMayDial;
       simulation.findHost = findHost;
       restoreGlobals();
     };

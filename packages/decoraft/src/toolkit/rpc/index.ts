@@ -79,6 +79,7 @@ export {
 } from './service.js';
 export { decodeValue, encodeValue } from './values.js';
 export {
+  dialGuard,
   type WebSocketConstructor,
   webSocketDialer,
   type WebSocketDialerOptions,

@@ -98,6 +98,11 @@ export interface WebSocketDialerOptions {
   readonly shortcut?: boolean | undefined;
 }
 
+/** A running simulation sets this, so that its processes open no real socket. */
+export const dialGuard = {
+  assertMayDial: (_address: string): void => undefined,
+};
+
 /**
  * Connects over WebSockets, to `host:port` (with TLS if there are credentials) or to any `ws:` or `wss:` URL.
  * An `http:` page reaches loopback without TLS. Unless a certificate is involved, servers in this process are
@@ -107,6 +112,7 @@ export function webSocketDialer(options: WebSocketDialerOptions = {}): Dialer {
   const { shortcut = options.WebSocket === undefined, WebSocket: Constructor = PlatformWebSocket } = options;
   return {
     async dial(address, events, dialOptions) {
+      dialGuard.assertMayDial(address);
       const { credentials, firstMessage, limits, ringBytes, signal } = dialOptions;
       const needsTls = (credentials?.secret ?? credentials?.tls ?? credentials?.pin) !== undefined;
       if (shortcut && !needsTls && findLocalServer(address)) {
