@@ -71,6 +71,13 @@ test('late messages are dropped or kept, and ranges skip newer entities', async 
   expect(situations.filter((name) => !counts[name])).toEqual([]);
 });
 
+test('frozen clients continue, unless they have held something', async () => {
+  const { counts, violation } = await new Swarm(1, 'freezes nodes=1 clients=5 thinkMs=80 durationMs=6000').run();
+  expect(violation).toBeUndefined();
+  const situations = ['continued', 'refused-lock', 'refused-signature'];
+  expect(situations.filter((name) => !counts[`freezes.${name}`])).toEqual([]);
+});
+
 test('imports overwrite only on request, and awaited messages have run', async () => {
   const focus = 'imports messages messageWaitShare=0.2 nodes=1 clients=2 thinkMs=80 durationMs=2000';
   const { counts, violation } = await new Swarm(1, focus).run();

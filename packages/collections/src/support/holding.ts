@@ -20,13 +20,18 @@ export interface Resource {
   readonly id: string;
 }
 
-/** @param names Their order does not matter. */
+/**
+ * Each grant of the resource must become a {@link HeldResource}, which has its fence.
+ *
+ * @param names Their order does not matter.
+ */
 export function createResource(
   what: string,
   cluster: Cluster,
   machine: string,
   names: readonly string[],
 ): Resource {
+  cluster.relyOnFences(machine);
   return { what, id: JSON.stringify([cluster.groupName, machine, ...names.toSorted()]) };
 }
 

@@ -13,6 +13,7 @@ import { elections } from './elections.js';
 import { wallets } from './entities.js';
 import { erasures } from './erasures.js';
 import { events } from './events.js';
+import { freezes } from './freezes.js';
 import { fullNodes } from './full-nodes.js';
 import { handOvers } from './hand-overs.js';
 import { history } from './history.js';
@@ -96,6 +97,7 @@ export const FEATURES: readonly Feature[] = [
   sagas,
   sessions,
   briefSessions,
+  freezes,
   idempotencyKeys,
   oddValues,
   writingQueries,

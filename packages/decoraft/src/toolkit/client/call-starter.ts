@@ -1,4 +1,5 @@
 import { copyData, DecoraftError, type Resolvers, runOutsideHolders } from '../base/index.js';
+import type { ChannelPool } from '../rpc/index.js';
 import type { CallTracker } from './connection/call-tracker.js';
 import { type PendingCall, settleWith } from './connection/call-tracker.js';
 import type { MachineCall } from './connection/group-call.js';
@@ -22,6 +23,7 @@ interface StarterParts {
   readonly interceptors: readonly Interceptor[];
   readonly fences: Fences;
   readonly users: UserEpochs;
+  readonly pool: ChannelPool;
   readonly login: Login | undefined;
   readonly closed: AbortSignal;
   readonly getEpoch: () => Epoch;
@@ -41,6 +43,8 @@ export class CallStarter {
     // An empty name keeps a call out of `Cluster.waiting`: service methods may run for any length of time.
     const what = isService ? '' : `${target}.${method}`;
     const begin = (call: PendingCall): void => {
+      const { pool } = this.#parts;
+      if (call.sinceMs >= pool.staleAtMs) pool.releaseStale();
       const user = encodeUser(options);
       let send = start;
       if (user !== undefined) send = isService ? callServiceAs(user, start) : this.#startAs(user, start);
@@ -73,6 +77,7 @@ export class CallStarter {
     return this.#parts.calls.run(options, (resolvers) => {
       if (options.actAs)
         throw new DecoraftError('InvalidArgument', 'actAs only applies to machines and services; remove it');
+      this.#parts.pool.releaseStale();
       this.#assertUsable(this.#parts.getEpoch());
       settleWith(resolvers, work());
     }) as Promise<Result>;

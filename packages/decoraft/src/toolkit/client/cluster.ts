@@ -157,6 +157,7 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
   readonly #waits: PendingWaits;
   readonly #restorer: Restorer;
   readonly #fences: Fences;
+  readonly #fencedMachines = new Set<string>();
   readonly #warnings: Logger;
   readonly #monitor: ConnectionMonitor;
   readonly #closing = new AbortController();
@@ -222,6 +223,8 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
       ports,
       contracts,
       onExpired: (event) => emitSafely(() => this.emit('sessionExpired', event)),
+      fences: this.#fences,
+      fencedMachines: this.#fencedMachines,
       isWaiting: () => this.waiting.length > 0,
       onNewCluster: (cluster) => this.#switchCluster(cluster),
     };
@@ -233,6 +236,7 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
       interceptors,
       fences: this.#fences,
       users: this.#users,
+      pool,
       login: parts.login,
       closed: ports.closed,
       getEpoch: () => this.#epoch,
@@ -486,6 +490,14 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
    */
   createFence(what: string, resource: string): Fence {
     return this.#fences.create(what, resource);
+  }
+
+  /**
+   * For libraries that call {@link createFence} for each grant of a machine. Without such a grant, the earlier commands
+   * of that machine then do not count as holding anything, so the first command after a freeze need not fail.
+   */
+  relyOnFences(machine: string): void {
+    this.#fencedMachines.add(machine);
   }
 
   /**

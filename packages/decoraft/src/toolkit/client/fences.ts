@@ -63,6 +63,11 @@ export class Fences {
     this.#clock = clock;
   }
 
+  /** Whether any resource is neither released nor lost. */
+  get hasHolders(): boolean {
+    return [...this.#holders].some(({ loss }) => !loss);
+  }
+
   /**
    * Adds a function that raises the fences of a session whose time has run out.
    *

@@ -16,6 +16,7 @@
  *   `login.ts` opens all channels for one user, with the tokens of `token-source.ts`.
  * - `commands/`: ordered commands that are safe to retry. `command-executor.ts`, then `command-pipeline.ts`
  *   and `session.ts`. `session-doubt.ts` computes how long a heartbeat proves that the session is alive.
+ *   `lease-review.ts` lets a process continue that was frozen for longer than its session lasts.
  * - `reads/`: queries, and one stream for all live queries. `live-pages.ts` merges those of an index, and
  *   `live-list.ts` joins pages into a list. `guess.ts` has the optimistic updates of queries and lists.
  * - `events/`: `event-dispatcher.ts` serves many subscriptions from one event stream.

@@ -17,8 +17,8 @@
  * 3. The client waits for the replies to all requests of the sealed session. It then repeats the refused
  *    commands in a lease, in their order, and keeps using leases.
  */
-import { createRefusal, type DecoraftError } from '../base/index.js';
-import type { SessionId } from './ids.js';
+import { ByteReader, ByteWriter, createRefusal, DecoraftError } from '../base/index.js';
+import type { MachineId, OperationId, SessionId } from './ids.js';
 
 /** Marks a session ID as brief, in entries and in snapshots. Log indexes stay below this bit for 140 years. */
 const BRIEF_BIT = 2 ** 52;
@@ -38,4 +38,31 @@ export const toSessionId = (serial: number, isBrief = false): SessionId =>
 export function createLeaseError(): DecoraftError {
   const message = 'a brief session cannot hold anything; repeat the request in a lease';
   return createRefusal('SessionExpired', message, { needsLease: true });
+}
+
+/** A command without its arguments, in a request of `GROUP_METHOD.mayHold`. */
+export type CommandName = readonly [machine: MachineId, operation: OperationId];
+
+/** Bounds the work of one such request. */
+export const MAX_COMMAND_NAMES = 1_000;
+
+export function encodeCommandNames(commands: readonly CommandName[]): Uint8Array {
+  const writer = new ByteWriter();
+  for (const [machine, operation] of commands) writer.u32(machine).u32(operation);
+  return writer.finish();
+}
+
+/** @throws DecoraftError `InvalidArgument` above {@link MAX_COMMAND_NAMES}. */
+export function decodeCommandNames(bytes: Uint8Array): readonly CommandName[] {
+  const reader = new ByteReader(bytes);
+  const commands: CommandName[] = [];
+  while (reader.remaining > 0) {
+    if (commands.length === MAX_COMMAND_NAMES)
+      throw new DecoraftError(
+        'InvalidArgument',
+        `the request names over ${MAX_COMMAND_NAMES} commands; send fewer`,
+      );
+    commands.push([reader.u32() as MachineId, reader.u32() as OperationId]);
+  }
+  return commands;
 }

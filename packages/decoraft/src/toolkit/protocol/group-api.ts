@@ -35,6 +35,8 @@ export const GROUP_METHOD = {
   relayKeepAlive: 'relay-keep-alive',
   /** {@link events} from a client that cannot reach the leader. Forwarded once. */
   relayEvents: 'relay-events',
+  /** Unary: whether any of these `CommandName`s ties something to the session of its caller. */
+  mayHold: 'may-hold',
   /** Unary: leader, members and progress of the server. */
   info: 'info',
   /** Unary, for administrators and nodes: the info with the problems of the replica. See `ReplicaReport`. */

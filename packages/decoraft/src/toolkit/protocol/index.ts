@@ -17,7 +17,16 @@
  * 6. `canonical-encoding.ts`, `positional/`, `json-values.ts`: encodings of values and arguments.
  */
 export * from './ids.js';
-export { BRIEF_TIMEOUT_FACTOR, createLeaseError, isBriefSession, toSessionId } from './brief-sessions.js';
+export {
+  BRIEF_TIMEOUT_FACTOR,
+  type CommandName,
+  createLeaseError,
+  decodeCommandNames,
+  encodeCommandNames,
+  isBriefSession,
+  MAX_COMMAND_NAMES,
+  toSessionId,
+} from './brief-sessions.js';
 export type { GroupRoutes } from './routes.js';
 export type * from './schema.js';
 export {

@@ -61,6 +61,12 @@ interface PoolEntry {
  * address back off with jitter, even if each one succeeds and the channel is lost immediately afterwards.
  */
 export class ChannelPool {
+  /**
+   * Before this monotonic time, {@link releaseStale} has nothing to do.
+   *
+   * @internal
+   */
+  staleAtMs = Infinity;
   readonly #options: ChannelPoolOptions;
   readonly #clock: Clock;
   readonly #backoff: BackoffOptions;
@@ -128,6 +134,23 @@ export class ChannelPool {
   /** Closes the channel to this address once it is idle. The next call of {@link channel} opens a new one. */
   release(address: string): void {
     this.#entries.get(address)?.channel?.closeWhenIdle();
+  }
+
+  /**
+   * Like {@link release}, for all channels that their servers may have closed. A call that is sent on such a channel
+   * has an unknown outcome, so it could not be repeated.
+   *
+   * @internal
+   */
+  releaseStale(): void {
+    const nowMs = this.#clock.monotonicMs();
+    this.staleAtMs = Infinity;
+    for (const { channel } of this.#entries.values()) {
+      if (!channel?.isOpen) continue;
+      const { staleAtMs = Infinity } = channel;
+      if (nowMs >= staleAtMs) channel.closeWhenIdle();
+      else this.staleAtMs = Math.min(this.staleAtMs, staleAtMs);
+    }
   }
 
   /** Why the address is unreachable; `undefined` while connected, or before the first attempt has failed. */
@@ -211,6 +234,7 @@ export class ChannelPool {
       const channel = await opener.open(address, { ...this.#options, onPulse, onSilenceReport, signal });
       const openedMs = this.#clock.monotonicMs();
       entry.channel = channel;
+      this.staleAtMs = Math.min(this.staleAtMs, channel.staleAtMs ?? Infinity);
       entry.openingMs = openedMs - startedMs;
       entry.lastError = undefined;
       void channel.closed.then((reason) => this.#onLost(entry, channel, openedMs, reason));

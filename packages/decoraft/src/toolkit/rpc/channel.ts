@@ -227,6 +227,13 @@ export interface Channel {
    * @internal
    */
   readonly isUnresponsive: boolean;
+  /**
+   * The monotonic time from which the server may have closed the connection, because this side has sent nothing for
+   * too long, or its token has expired. A process that was frozen may make a call before it has read that close.
+   *
+   * @internal
+   */
+  readonly staleAtMs?: number;
   /** Sends a ping. */
   probe(): Probe;
   /** Resolves with the reason when the connection has ended. Never rejects. */

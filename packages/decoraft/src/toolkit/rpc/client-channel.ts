@@ -95,6 +95,12 @@ export class ClientChannel implements Channel, ChannelLoad {
   readonly #metadataCodec = new MetadataCodec();
   /** Monotonic time of the last message or part. */
   #receivedMs: number;
+  /** Monotonic time of the last message to the server. It stops advancing after a gap of `#maxQuietMs`. */
+  #sentMs: number;
+  /** A running process sends a message within two intervals of the keep-alive, which is usually less than this. */
+  readonly #maxQuietMs: number;
+  /** Monotonic time at which the accepted token expires. */
+  #tokenEndMs = Infinity;
   #messageCount = 0;
   #isSilent = false;
   /** Monotonic time of the first ping since the last message. */
@@ -123,8 +129,15 @@ export class ClientChannel implements Channel, ChannelLoad {
     this.#clock = clock;
     this.#openedMs = clock.monotonicMs();
     this.#receivedMs = clock.monotonicMs();
+    this.#sentMs = this.#openedMs;
+    this.#maxQuietMs = limits.keepAliveTimeoutMs - limits.keepAliveIntervalMs / 2;
     this.#metadata = metadata;
-    this.#batcher = new FrameBatcher(connection, () => this.drained());
+    this.#batcher = new FrameBatcher(connection, () => {
+      const nowMs = clock.monotonicMs();
+      // A message after such a gap proves nothing: the server may have closed the connection already.
+      if (nowMs - this.#sentMs < this.#maxQuietMs) this.#sentMs = nowMs;
+      this.#backpressure.drained();
+    });
     this.#backpressure = new WriteBackpressure(
       () => !this.#end && this.bufferedBytes > limits.highWaterBytes,
     );
@@ -142,7 +155,7 @@ export class ClientChannel implements Channel, ChannelLoad {
       const onMissed = (): void => this.#handleMissedPulse();
       this.#pulses = new PulseWatch({ clock, getReceivedMs: () => this.#receivedMs, onMissed });
     }
-    this.#scheduleRenewal(hello.expiresInMs);
+    this.#acceptToken(hello);
   }
 
   get serverTimeMs(): number | undefined {
@@ -173,6 +186,12 @@ export class ClientChannel implements Channel, ChannelLoad {
   get isUnresponsive(): boolean {
     if (this.#isSilent) return true;
     return this.#pingedMs !== undefined && this.#clock.monotonicMs() - this.#pingedMs >= MIN_SILENCE_MS;
+  }
+
+  get staleAtMs(): number {
+    // The keep-alive of this side would close a connection that has received nothing.
+    const deadMs = this.#receivedMs + this.#options.limits.keepAliveTimeoutMs;
+    return Math.min(this.#sentMs + this.#maxQuietMs, deadMs, this.#tokenEndMs);
   }
 
   get hasPulses(): boolean {
@@ -458,7 +477,7 @@ export class ClientChannel implements Channel, ChannelLoad {
       case 'hello':
         if (!this.#offered) throw new MalformedBytes('a server must not send hello');
         this.#endOffer();
-        return this.#scheduleRenewal(decodeHello(frame).expiresInMs);
+        return this.#acceptToken(decodeHello(frame));
       case 'part':
         throw new MalformedBytes('a part must be a message of its own');
       case 'call':
@@ -469,6 +488,11 @@ export class ClientChannel implements Channel, ChannelLoad {
       case 'cancel':
         throw new MalformedBytes(`a server must not send ${frame.kind}`);
     }
+  }
+
+  #acceptToken({ expiresInMs }: Pick<Hello, 'expiresInMs'>): void {
+    this.#tokenEndMs = this.#clock.monotonicMs() + (expiresInMs ?? Infinity);
+    this.#scheduleRenewal(expiresInMs);
   }
 
   /** Sends a new token at half the remaining life of the current one. Calls and streams continue. */

@@ -15,6 +15,8 @@ import { resolveLimits } from './limits.js';
 import { webSocketDialer } from './websocket-dialer.js';
 
 const DEFAULT_CONNECT_TIMEOUT_MS = 5_000;
+/** An attempt that ends this long after its time limit was interrupted by a pause of the process. */
+const PAUSE_MS = 1_000;
 
 /**
  * Opens a channel; resolves after the hello exchange.
@@ -25,6 +27,27 @@ const DEFAULT_CONNECT_TIMEOUT_MS = 5_000;
  *   either side does not accept the other.
  */
 export async function openChannel(address: string, options: ChannelOptions = {}): Promise<Channel> {
+  const { clock = systemClock, connectTimeoutMs = DEFAULT_CONNECT_TIMEOUT_MS } = options;
+  const lateMs = clock.monotonicMs() + connectTimeoutMs + PAUSE_MS;
+  let wasPaused = false;
+  const onEnd = (): void => void (wasPaused = clock.monotonicMs() > lateMs);
+  // After a pause, a failure says nothing about the server, and the server may have closed a new channel already.
+  try {
+    const channel = await attemptOpening(address, options, onEnd);
+    if (!wasPaused) return channel;
+    channel.close();
+  } catch (thrown) {
+    if (!wasPaused) throw thrown;
+  }
+  return attemptOpening(address, options);
+}
+
+/** @param onEnd Called synchronously when the attempt succeeds or fails. */
+async function attemptOpening(
+  address: string,
+  options: ChannelOptions,
+  onEnd?: () => void,
+): Promise<Channel> {
   const { transport = webSocketDialer(), clock = systemClock, signal } = options;
   const { connectTimeoutMs = DEFAULT_CONNECT_TIMEOUT_MS } = options;
   const limits = resolveLimits(options.limits);
@@ -39,6 +62,7 @@ export async function openChannel(address: string, options: ChannelOptions = {})
   const earlyMessages: Uint8Array[] = [];
 
   const cancel = (error: DecoraftError) => {
+    if (!isCancelled) onEnd?.();
     isCancelled = true;
     opened.reject(error);
     dialing.abort();
@@ -50,6 +74,7 @@ export async function openChannel(address: string, options: ChannelOptions = {})
       const frame = readFrame(new ByteReader(message));
       if (frame.kind === 'refuse') return cancel(decodeError(frame));
       channel = new ClientChannel({ ...options, connection, hello: readHello(message), limits, clock });
+      if (!isCancelled) onEnd?.();
       opened.resolve(channel);
     } catch (cause) {
       const refusal = `${address} does not speak this protocol: ${getErrorMessageWithoutCode(cause)}`;

@@ -160,7 +160,7 @@ export {
 export { checkProgram } from './modules/check.js';
 export { loadProgram, type ReleasedProgram } from './modules/load.js';
 export type { Project } from './machines/versioned-machine.js';
-export { grantsBriefSession, mustSeal } from './lease-checks.js';
+export { grantsBriefSession, mayHold, mustSeal } from './lease-checks.js';
 export { type FeatureClass, Replica, type ReplicaOptions } from './replica.js';
 export { getIndexJump, INDEX_EPOCH_MS, INDEXES_PER_MS } from './replica/index-offset.js';
 export type { Section } from './sections/sections.js';

@@ -2,7 +2,17 @@
  * Decides on the leader whether a client needs a lease, a session with heartbeats that can hold locks and
  * subscriptions. A brief session only filters repeated commands: see `protocol/brief-sessions.ts`.
  */
-import { type Call, isBriefSession, type OpenSessionProposal, type Proposal } from '../protocol/index.js';
+import { NO_BYTES } from '../base/index.js';
+import {
+  type Call,
+  type CommandName,
+  IMPORT_MACHINE,
+  OPERATOR_MACHINE,
+  SUBSCRIPTIONS_MACHINE,
+  isBriefSession,
+  type OpenSessionProposal,
+  type Proposal,
+} from '../protocol/index.js';
 import { needsSession } from './machines/definition.js';
 import { getOriginal } from './machines/released-instance.js';
 import type { Replica } from './replica.js';
@@ -22,6 +32,25 @@ export function mustSeal(replica: Replica, proposal: Proposal): boolean {
   const { session } = proposal.origin;
   if (!isBriefSession(session) || replica.sessions.isSealed(session)) return false;
   return proposal.kind === 'subscribe' || proposal.calls.some((call) => needsLease(replica, call));
+}
+
+/**
+ * Whether a command may have tied something to the lease in which it has run; true for an unknown one. A command for
+ * which that is optional does not count: its client has a separate command for that case.
+ */
+export function mayHold(
+  { dispatcher, features, machines }: Replica,
+  [machine, operation]: CommandName,
+): boolean {
+  if (features.calls.has(machine))
+    return [IMPORT_MACHINE, OPERATOR_MACHINE, SUBSCRIPTIONS_MACHINE].includes(machine);
+  try {
+    const call = machines.translate({ machine, operation, args: NO_BYTES });
+    const { name } = dispatcher.resolve('cmd', call).newest;
+    return needsSession(getOriginal(machines.find(call.machine)!.newest.instance), name, () => []);
+  } catch {
+    return true;
+  }
 }
 
 /**

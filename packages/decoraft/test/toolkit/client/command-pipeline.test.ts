@@ -4,6 +4,7 @@ import { DecoraftError, seededRandom, VirtualClock } from '../../../src/toolkit/
 import { CommandExecutor } from '../../../src/toolkit/client/commands/command-executor.js';
 import { KnownContracts } from '../../../src/toolkit/client/connection/contracts.js';
 import { DEFAULT_WINDOW } from '../../../src/toolkit/client/commands/in-flight-window.js';
+import { LeaseReview } from '../../../src/toolkit/client/commands/lease-review.js';
 import { LastSeenIndex } from '../../../src/toolkit/client/connection/last-seen-index.js';
 import type { CallOptions } from '../../../src/toolkit/client/connection/options.js';
 import { LossyGroup } from './support/lossy-group.js';
@@ -38,6 +39,13 @@ function prepare(seed: number): void {
     sessionTimeoutMs: 5_000,
     window: DEFAULT_WINDOW,
     root: undefined,
+    // This client has no heartbeats, so it must never wait for one.
+    review: new LeaseReview({
+      isIdle: () => false,
+      isFenced: () => false,
+      sendHeartbeat: () => undefined,
+      mayHold: async () => true,
+    }),
     router: { find: () => commands, follow: () => undefined },
     confirmNode: async () => undefined,
     waitForRanges: async () => undefined,

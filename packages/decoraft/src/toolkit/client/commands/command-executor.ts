@@ -40,6 +40,7 @@ import { ATTEMPT_TIMEOUT_MS, isAboveQuota, type RetryAttempt, retryCall } from '
 import { CommandPipeline } from './command-pipeline.js';
 import { FirstBatch } from './first-batch.js';
 import { type InFlightLimits, InFlightWindow } from './in-flight-window.js';
+import type { LeaseReview } from './lease-review.js';
 import { createCommandError, PendingCommand, type PendingCommandOptions } from './pending-command.js';
 import { needsLease, type SessionExpired, SessionManager } from './session.js';
 
@@ -58,6 +59,8 @@ export interface CommandExecutorOptions extends GroupCallContext {
   readonly startsBrief?: boolean;
   readonly window: InFlightLimits;
   readonly router: KeyRouter<CommandExecutor>;
+  /** Shared by all parts of a split group. */
+  readonly review: LeaseReview;
   /** For the child of a split group: the executor of the root, whose lease it uses. */
   readonly root: CommandExecutor | undefined;
   /**
@@ -98,6 +101,8 @@ export class CommandExecutor {
   #leaving: Promise<void> | undefined;
   /** The monotonic time of the last command in a brief session. */
   #usedMs = 0;
+  /** The queued commands that wait for the review of a stale lease. Its expiry alone does not fail them. */
+  readonly #inReview = new Set<PendingCommand>();
 
   constructor(options: CommandExecutorOptions) {
     const { ports, reservedSession: isReserved = false, root, sessionTimeoutMs: timeoutMs } = options;
@@ -242,7 +247,26 @@ export class CommandExecutor {
   }
 
   #enqueue(request: PendingCommandOptions): void {
-    this.#add(new PendingCommand(request, this.#options.ports.clock.monotonicMs()));
+    const { ports, review } = this.#options;
+    const nowMs = ports.clock.monotonicMs();
+    const command = new PendingCommand(request, nowMs);
+    if (nowMs >= review.staleAtMs) this.#awaitReview(command);
+    this.#add(command);
+  }
+
+  /** Holds a command back, and with it all later ones, until the fate of a stale lease is known. */
+  #awaitReview(command: PendingCommand): void {
+    const outcome = this.#options.review.join();
+    if (!outcome) return;
+    this.#holdCount += 1;
+    this.#inReview.add(command);
+    void outcome.then((error) => {
+      this.#inReview.delete(command);
+      const isQueued = command.queueEntry !== undefined && !command.isSettled;
+      if (error && isQueued) this.#cancel(command, command.createExpiredError(error));
+      this.#holdCount -= 1;
+      return this.#advance();
+    });
   }
 
   /**
@@ -394,9 +418,10 @@ export class CommandExecutor {
   }
 
   async #open(): Promise<SessionId> {
+    const requestedMs = this.#options.ports.clock.monotonicMs();
     try {
       const session = await this.#sessions.open();
-      this.#adoptSession(session);
+      this.#adoptSession(session, requestedMs);
       return session;
     } catch (thrown) {
       // Fall back to brief sessions: a limit may refuse the first lease for a long time, and commands that
@@ -407,9 +432,12 @@ export class CommandExecutor {
   }
 
   /** Creates the pipeline for a session that has just opened, unless a pipeline exists already. */
-  #adoptSession(session: SessionId): void {
+  #adoptSession(session: SessionId, requestedMs: number): void {
     if (this.#pipeline || this.#sessions.session !== session) return;
-    if (!isBriefSession(session)) this.#lease.stage = 'usual';
+    if (!isBriefSession(session)) {
+      this.#lease.stage = 'usual';
+      if (!this.#options.root) this.#options.review.opened(requestedMs);
+    }
     this.#usedMs = this.#options.ports.clock.monotonicMs();
     this.#pipeline = this.#createPipeline(session);
     const sent = this.#firstBatch.take();
@@ -440,16 +468,18 @@ export class CommandExecutor {
     this.#abandonFirstBatch(error);
     if (isReplaceable) this.#firstBatch.renew();
     else this.#rejectQueued(error);
+    if (!this.#options.root && !isBriefSession(session as SessionId)) this.#options.review.expired(error);
     if (this.#queue.size > 0) this.#advance();
   }
 
   /**
    * A queued command must not run in the next session: it may rely on a lock of the expired one, or on an earlier
-   * command that has failed. For `actAs`, see {@link #isReplaceable}.
+   * command that has failed. For `actAs`, see {@link #isReplaceable}. For a stale lease, see {@link LeaseReview}.
    */
   #rejectQueued(error: DecoraftError): void {
     if (this.#options.user !== undefined) return;
-    for (const command of this.#queue.toArray()) this.#cancel(command, command.createExpiredError(error));
+    for (const command of this.#queue.toArray())
+      if (!this.#inReview.has(command)) this.#cancel(command, command.createExpiredError(error));
   }
 
   #cancel(command: PendingCommand, reason: unknown): void {
@@ -464,6 +494,10 @@ export class CommandExecutor {
     this.#window.close(command.bytes);
     this.#pending.remove(command.pendingEntry!);
     this.#queue.remove(command.queueEntry!);
+    if (command.createProposal || (command.sequence === 0 && !command.mayHaveHappened)) return;
+    const { machine, operation } = command.call;
+    const { sent } = this.#options.review;
+    if (!sent.get(machine)?.add(operation)) sent.set(machine, new Set([operation]));
   }
 
   /** Rejects commands whose deadline has passed. Returns the earliest remaining deadline. */

@@ -10,9 +10,11 @@ import {
 import { methodId } from '../../rpc/index.js';
 import { alignDelay } from '../connection/align.js';
 import { describeTimeLimit, type GroupCallContext } from '../connection/group-call.js';
+import { isTokenRefused } from '../connection/login.js';
 import type { Route } from '../connection/nodes.js';
 import { addUser, type CallOptions, DEFAULT_TIMEOUT_MS } from '../connection/options.js';
-import { isSilence } from '../connection/retry.js';
+import { isSilence, isTransient } from '../connection/retry.js';
+import type { LeaseReview } from './lease-review.js';
 import { SessionDoubt } from './session-doubt.js';
 
 const KEEP_ALIVE = methodId(GROUP_METHOD.keepAlive);
@@ -36,6 +38,8 @@ const FULL_HEARTBEAT_INTERVAL = 8;
 export interface SessionKeepAliveOptions extends GroupCallContext {
   /** The timeout that the client requests. A quota may shorten it. */
   readonly sessionTimeoutMs: number;
+  /** Set if these heartbeats keep the session alive. */
+  readonly review: LeaseReview | undefined;
   /** The open session, if any. */
   readonly session: () => SessionId | undefined;
   /** Positions of consumed events: those changed since the last call, or all. */
@@ -182,7 +186,10 @@ export class SessionKeepAlive {
     const { nodes, ports, positions, session: getSession } = this.#options;
     const session = getSession();
     if (session === undefined) return false;
-    const route = await nodes.toLeader().catch(() => undefined);
+    const route = await nodes.toLeader().catch((thrown: unknown) => {
+      // Refused credentials end the waiting commands with their own error.
+      if (!isTransient(thrown) && !isTokenRefused(thrown)) this.#options.review?.finish();
+    });
     if (!route) return false;
     const isFull =
       this.#lastReceiver?.address !== route.address ||
@@ -211,22 +218,28 @@ export class SessionKeepAlive {
     session: SessionId,
     request: Uint8Array,
   ): Promise<boolean> {
-    const { nodes, onExpired, onLeader, onRelayed, onTimeout, ports, service } = this.#options;
+    const { nodes, onExpired, onLeader, onRelayed, onTimeout, ports, review, service } = this.#options;
     // After a reset, the route may belong to another user.
     if (this.#isClosed) return false;
     const doubt = this.#doubt?.session === session ? this.#doubt : undefined;
+    const isReviewing = review?.isRunning === true;
     const method = insteadOf === undefined ? KEEP_ALIVE : RELAY_KEEP_ALIVE;
     const metadata = addUser(this.#options.user, this.#options.seen.sessionMetadata);
     const options = {
       timeoutMs: HEARTBEAT_TIMEOUT_MS,
       maxTimeoutMs: Infinity,
-      metadata: doubt ? { ...metadata, ...CONFIRM } : metadata,
+      metadata: doubt || isReviewing ? { ...metadata, ...CONFIRM } : metadata,
       isRepeatable: true,
     };
     const sentMs = ports.clock.monotonicMs();
     try {
       this.#setTimeout(decodeSessionTimeout(await channel.call(service, method, request, options)));
       if (doubt === this.#doubt) doubt?.confirm(sentMs, this.#timeoutMs);
+      if (review && this.#options.session() === session) {
+        review.renewed(sentMs, this.#timeoutMs);
+        // The process may have been frozen again since it has sent this heartbeat.
+        if (isReviewing && ports.clock.monotonicMs() < review.staleAtMs) review.finish();
+      }
       this.#lastReceiver = { address, channel };
       if (insteadOf === undefined) onLeader(address);
       else onRelayed(address);
@@ -234,11 +247,17 @@ export class SessionKeepAlive {
     } catch (thrown) {
       const error = DecoraftError.from(thrown);
       // The next heartbeat goes to another node, if one is known.
-      if (isOutOfService(error)) return nodes.noteOutOfService(address, error);
+      if (isOutOfService(error)) {
+        const hasOtherNode = nodes.noteOutOfService(address, error);
+        if (!hasOtherNode) review?.finish();
+        return hasOtherNode;
+      }
       if (isSilence(error)) return true;
       const hint = error.leaderAddress;
       nodes.noteLeader(hint);
       if (error.code === 'SessionExpired') onExpired(session, error);
+      // No later heartbeat would succeed either. The waiting commands receive their own errors.
+      else if (isReviewing && !isTransient(error)) review.finish();
       if (error.code === 'DeadlineExceeded') {
         nodes.doubtLeader(address);
         onTimeout(address);

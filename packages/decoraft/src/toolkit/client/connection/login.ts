@@ -78,16 +78,29 @@ export class Login extends EventEmitter<LoginEvents> {
     return this.#refresh?.held;
   }
 
-  /** Like `openChannel`, for the current user. */
+  /**
+   * Like `openChannel`, for the current user. Dials once more if the token has changed meanwhile: the last one may have
+   * expired while the process was frozen, and a call of a service only waits for one attempt.
+   */
   async open(address: string, options: ChannelOptions): Promise<Channel> {
+    try {
+      return await this.#dial(address, options);
+    } catch (thrown) {
+      if (getDetail(thrown, 'isTokenOutdated') !== true) throw thrown;
+      return this.#dial(address, options);
+    }
+  }
+
+  async #dial(address: string, options: ChannelOptions): Promise<Channel> {
     const { recentFailure } = this.#source;
     if (recentFailure && this.#isInDoubt) throw this.refusal ?? recentFailure;
     const token = this.#token ?? (await this.#fetch());
     const wasInDoubt = this.#isInDoubt;
+    const wasFresh = this.#isFresh;
     const getNextToken = (): Promise<string> => this.#fetchForRenewal();
     const sent = token === VISITOR_TOKEN ? undefined : token;
     const channel = await openChannel(address, { ...options, token: sent, getNextToken }).catch(
-      (thrown: unknown) => this.#handleFailedDial(toDialError(thrown), token, wasInDoubt),
+      (thrown: unknown) => this.#handleFailedDial(toDialError(thrown), token, wasFresh),
     );
     try {
       if (wasInDoubt && this.#isInDoubt) await this.#fetch();
@@ -134,7 +147,11 @@ export class Login extends EventEmitter<LoginEvents> {
 
   /** Whether the function must confirm the user before a channel is used. */
   get #isInDoubt(): boolean {
-    return !this.#isConnected && this.#clock.monotonicMs() >= this.#freshUntilMs;
+    return !this.#isConnected && !this.#isFresh;
+  }
+
+  get #isFresh(): boolean {
+    return this.#clock.monotonicMs() < this.#freshUntilMs;
   }
 
   async #verify(refresh: Refresh): Promise<void> {
@@ -216,14 +233,16 @@ export class Login extends EventEmitter<LoginEvents> {
     for (const channel of this.#channels) void channel.renewToken(token);
   }
 
-  async #handleFailedDial(error: DecoraftError, token: string, wasInDoubt: boolean): Promise<never> {
+  async #handleFailedDial(error: DecoraftError, token: string, wasFresh: boolean): Promise<never> {
+    if (error.code === 'Unauthenticated' && token !== this.#token && this.#isConnected)
+      throw createOutdatedError();
     if (this.#isConnected || this.#closing.signal.aborted) throw error;
     if (error.code !== 'Unauthenticated') {
       // The token may be the cause nevertheless: a node reports an error of its `auth` function as `Unavailable`.
       if (this.#source.isIdle) this.#fetchInBackground();
       throw error;
     }
-    if (wasInDoubt && this.#isInDoubt) await this.#fetch();
+    if (!wasFresh && this.#isInDoubt) await this.#fetch();
     if (token !== this.#token || this.#isConnected) throw createOutdatedError();
     this.#source.noteFailure(error);
     if (this.#refresh?.verified || this.#source.failureCount >= MAX_FAILURES) this.#logOut(error);
@@ -310,7 +329,9 @@ function readSubject(token: string): string | undefined {
 }
 
 function createOutdatedError(): DecoraftError {
-  return createRefusal('Unavailable', 'the token has changed while the client was connecting; retry');
+  return createRefusal('Unavailable', 'the token has changed while the client was connecting; retry', {
+    isTokenOutdated: true,
+  });
 }
 
 function createUnverifiedError(): DecoraftError {

@@ -25,6 +25,7 @@ import {
 } from '../../protocol/index.js';
 import { decodeValue, methodId } from '../../rpc/index.js';
 import type { CommandExecutor } from '../commands/command-executor.js';
+import type { LeaseReview } from '../commands/lease-review.js';
 import { SessionKeepAlive } from '../commands/session-keep-alive.js';
 import {
   addOperationNames,
@@ -189,6 +190,7 @@ const MAX_EARLY_RECORDS = 65_536;
 
 export interface EventDispatcherOptions extends GroupCallContext {
   readonly commands: CommandExecutor;
+  readonly review: LeaseReview;
   readonly sessionTimeoutMs: number;
   readonly logger: Logger;
   readonly router: KeyRouter<EventDispatcher>;
@@ -233,6 +235,7 @@ export class EventDispatcher implements SubscriptionFeed {
     });
     this.#heartbeats = new SessionKeepAlive({
       ...options,
+      review: options.isRoot ? options.review : undefined,
       session: () => (options.isRoot || this.#subscriptions.size > 0 ? commands.session : undefined),
       positions: (which) => this.#getConsumedPositions(which),
       isIdle: () => !options.isWaiting() && this.#consumers.size === 0 && this.waits().length === 0,

@@ -26,6 +26,7 @@ const GROUP_ACCESS: Readonly<Record<keyof typeof GROUP_METHOD, NonNullable<Acces
   events: 'authenticated',
   relayKeepAlive: 'authenticated',
   relayEvents: 'authenticated',
+  mayHold: 'authenticated',
   info: 'anyone',
   children: 'anyone',
   report: ADMIN,
@@ -70,6 +71,7 @@ const SCHEDULED_METHODS: ReadonlySet<string> = new Set([
   GROUP_METHOD.watch,
   GROUP_METHOD.events,
   GROUP_METHOD.relayEvents,
+  GROUP_METHOD.mayHold,
 ]);
 
 /**

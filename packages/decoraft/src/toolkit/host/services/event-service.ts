@@ -1,6 +1,7 @@
 import { createRefusal, DecoraftError } from '../../base/index.js';
 import {
   CONFIRM_SESSION,
+  decodeCommandNames,
   decodeSessionPositions,
   encodeSessionTimeout,
   GROUP_METHOD,
@@ -8,8 +9,8 @@ import {
   type SessionId,
   type SessionPositions,
 } from '../../protocol/index.js';
-import type { CallContext, Method } from '../../rpc/index.js';
-import type { Session } from '../../state-machine/index.js';
+import { type CallContext, encodeValue, type Method } from '../../rpc/index.js';
+import { mayHold, type Session } from '../../state-machine/index.js';
 import {
   assertOwnSession,
   createAccessCheck,
@@ -40,6 +41,7 @@ export class EventService {
       name: GROUP_METHOD.keepAlive,
       handle: (payload, call) => this.#keepAlive(payload, call),
     },
+    { kind: 'unary', name: GROUP_METHOD.mayHold, handle: (payload, call) => this.#mayHold(payload, call) },
     { kind: 'stream', name: GROUP_METHOD.events, handle: (payload, call) => this.#events(payload, call) },
     {
       kind: 'unary',
@@ -85,6 +87,16 @@ export class EventService {
     if (!node.isLeader || node.state.term !== term) throw createNotLeaderError(node);
     if (this.#options.sessions.isExpiring(session))
       throw createRefusal('Unavailable', `session ${session} is about to expire`);
+  }
+
+  /** Any node responds, because the result only depends on its build. */
+  async #mayHold(payload: Uint8Array, call: CallContext): Promise<Uint8Array> {
+    const { replica, snapshots } = getStartedNode(this.#host);
+    const commands = decodeCommandNames(payload);
+    await snapshots.whenRestored();
+    return encodeValue(
+      await measureWhenReady(call, () => commands.some((command) => mayHold(replica, command))),
+    );
   }
 
   async #relayKeepAlive(payload: Uint8Array, call: CallContext): Promise<Uint8Array> {
