@@ -72,7 +72,10 @@ test('late messages are dropped or kept, and ranges skip newer entities', async 
 });
 
 test('frozen clients continue, unless they have held something', async () => {
-  const { counts, violation } = await new Swarm(1, 'freezes nodes=1 clients=5 thinkMs=80 durationMs=6000').run();
+  const { counts, violation } = await new Swarm(
+    1,
+    'freezes nodes=1 clients=5 thinkMs=80 durationMs=6000',
+  ).run();
   expect(violation).toBeUndefined();
   const situations = ['continued', 'refused-lock', 'refused-signature'];
   expect(situations.filter((name) => !counts[`freezes.${name}`])).toEqual([]);

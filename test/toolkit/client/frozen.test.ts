@@ -2,6 +2,7 @@
 import { Lock, ReplicatedMapClient } from '@decoraft/collections/client';
 import type { ConnectOptions, Dialer } from 'decoraft/client';
 import type { Clock } from 'decoraft/internal/base';
+import type { ServerInterceptor } from 'decoraft/internal/rpc/server';
 import { describe, expect, it, vi } from 'vitest';
 import { GreeterClient } from '../service/generated/greeter.client.js';
 import { Greeter } from '../service/generated/operations.js';
@@ -187,6 +188,17 @@ describe('a thawed process', () => {
     expect(await callAfter(12_000, () => greeter.greet('Ada'))).toBe('hello Ada');
   });
 
+  it('keeps an idle connection if it was never frozen', async () => {
+    const { client, cluster } = await start('token');
+    const statuses: string[] = [];
+    client.on('statusChanged', ({ status }) => statuses.push(status));
+    for (const idleMs of [9_000, 14_000, 40_000]) {
+      await cluster.pass(idleMs, 500);
+      await cluster.during(new GreeterClient(client, 'greeter').greet('Ada'));
+    }
+    expect(statuses).toEqual([]);
+  });
+
   it('dials again if it was frozen while it was connecting', async () => {
     const { callAfter, client, cluster, freezer } = await start('token');
     const greeter = new GreeterClient(client.node(cluster.address('a')), 'greeter');
@@ -247,14 +259,18 @@ describe('a thawed process', () => {
   });
 
   it('never repeats a call of a service that it has sent before the freeze', async () => {
-    const names: unknown[] = [];
+    let runCount = 0;
+    const count: ServerInterceptor = (next) => (request) => {
+      runCount += 1;
+      return next(request);
+    };
     const { callAfter, client } = await start('token', {
-      interceptors: [(next) => (call) => (call.method === 'greet' && names.push(call.args[0]), next(call))],
+      services: { greeter: { service: new Greeter(), interceptors: [count] } },
     });
     const greeter = new GreeterClient(client, 'greeter');
     const early = catchError(greeter.greet('early'));
     await callAfter(36_000, () => greeter.greet('late'));
     await early;
-    expect(names).toEqual(['early', 'late']);
+    expect(runCount).toBe(2);
   });
 });

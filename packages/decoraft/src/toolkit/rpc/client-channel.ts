@@ -95,7 +95,9 @@ export class ClientChannel implements Channel, ChannelLoad {
   readonly #metadataCodec = new MetadataCodec();
   /** Monotonic time of the last message or part. */
   #receivedMs: number;
-  /** Monotonic time of the last message to the server. It stops advancing after a gap of `#maxQuietMs`. */
+  /** The latest monotonic time of a request, a ping or a received message. It saves a read of the clock per write. */
+  #activeMs: number;
+  /** `#activeMs` at the last message to the server. It stops advancing after a gap of `#maxQuietMs`. */
   #sentMs: number;
   /** A running process sends a message within two intervals of the keep-alive, which is usually less than this. */
   readonly #maxQuietMs: number;
@@ -129,13 +131,13 @@ export class ClientChannel implements Channel, ChannelLoad {
     this.#clock = clock;
     this.#openedMs = clock.monotonicMs();
     this.#receivedMs = clock.monotonicMs();
+    this.#activeMs = this.#openedMs;
     this.#sentMs = this.#openedMs;
     this.#maxQuietMs = limits.keepAliveTimeoutMs - limits.keepAliveIntervalMs / 2;
     this.#metadata = metadata;
     this.#batcher = new FrameBatcher(connection, () => {
-      const nowMs = clock.monotonicMs();
       // A message after such a gap proves nothing: the server may have closed the connection already.
-      if (nowMs - this.#sentMs < this.#maxQuietMs) this.#sentMs = nowMs;
+      if (this.#activeMs - this.#sentMs < this.#maxQuietMs) this.#sentMs = this.#activeMs;
       this.#backpressure.drained();
     });
     this.#backpressure = new WriteBackpressure(
@@ -327,6 +329,7 @@ export class ClientChannel implements Channel, ChannelLoad {
     if (this.#end) return;
     this.#keepAlive.recordActivity();
     this.#receivedMs = this.#clock.monotonicMs();
+    this.#activeMs = this.#receivedMs;
     this.#messageCount += 1;
     this.#isSilent = false;
     this.#pingedMs = undefined;
@@ -393,7 +396,8 @@ export class ClientChannel implements Channel, ChannelLoad {
   }
 
   #deadline({ remainingMs }: RequestFrame): number {
-    return remainingMs === undefined ? Infinity : this.#clock.monotonicMs() + remainingMs;
+    this.#activeMs = this.#clock.monotonicMs();
+    return this.#activeMs + (remainingMs ?? Infinity);
   }
 
   #openStream(
@@ -564,7 +568,8 @@ export class ClientChannel implements Channel, ChannelLoad {
   }
 
   #ping(): void {
-    this.#pingedMs ??= this.#clock.monotonicMs();
+    this.#activeMs = this.#clock.monotonicMs();
+    this.#pingedMs ??= this.#activeMs;
     writeBare(this.#batcher, 'ping');
   }
 
