@@ -118,9 +118,9 @@ it('a logout frees the locks at once, and drops unread events and items', async 
 it('a query is not sent over the connection that reveals the next user', async () => {
   const { cluster, link, notes, page, setUser } = await startSite('opaque');
   setUser('bob');
+  const offline = new Promise((resolve) => page.on('statusChanged', resolve));
+  const reading = offline.then(() => catchError(notes.page({ limit: 1, after: 'piano' })));
   link.cut();
-  await cluster.until('the page is offline', () => page.status === 'reconnecting');
-  const reading = catchError(notes.page({ limit: 1, after: 'piano' }));
   expect(await cluster.during(reading)).toMatchObject(REFUSED);
   expect(await cluster.during(notes.add('drums'))).toBe('bob');
   expect(link.sentText).not.toContain('piano');

@@ -14,7 +14,7 @@ const SESSION_TIMEOUT_MS = 5_000;
 /** All outlast a lease. The longest also outlasts a brief session, and the connections. */
 const FREEZES_MS = [6_500, 6_500, 9_000, 22_000];
 
-/** What a function holds when it is frozen. `released` has had a lock. */
+/** The resource that a function holds at its freeze. `released` has had a lock. */
 type Holding = 'nothing' | 'released' | 'lock' | 'signature';
 type Process = {
   pause(): void;

@@ -74,20 +74,20 @@ export class LeaseReview {
     const running = this.#running;
     this.#running = undefined;
     this.staleAtMs = Infinity;
-    if (running)
-      void this.#mayHaveHeld().then((mayHaveHeld) => running.resolve(mayHaveHeld ? error : undefined));
+    running?.resolve(this.#judge(error));
     this.sent.clear();
   }
 
-  /** Never rejects. True if that is unknown, as with a node of the previous release. */
-  async #mayHaveHeld(): Promise<boolean> {
+  /** Returns `expiry` if the lease may have held something, also if a node cannot say that. Never rejects. */
+  async #judge(expiry: DecoraftError): Promise<DecoraftError | undefined> {
     const { isFenced, mayHold } = this.#options;
     const commands = [...this.sent]
       .filter(([machine]) => !isFenced(machine))
       .flatMap(([machine, operations]) =>
         Array.from(operations, (id): CommandName => [machineId(machine), id as OperationId]),
       );
-    if (commands.length === 0) return false;
-    return commands.length > MAX_COMMAND_NAMES || mayHold(commands).catch(() => true);
+    if (commands.length === 0) return undefined;
+    const mayHaveHeld = commands.length > MAX_COMMAND_NAMES || (await mayHold(commands).catch(() => true));
+    return mayHaveHeld ? expiry : undefined;
   }
 }
