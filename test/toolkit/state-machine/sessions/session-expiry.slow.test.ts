@@ -53,11 +53,10 @@ async function silence(): Promise<void> {
 }
 
 describe('an expired session', () => {
-  it('fails the command that was made in it, and is reported once', async () => {
+  it('that has held nothing is replaced before the next command, and is reported once', async () => {
     const { counter, notifications } = await connect();
     await cluster.during(counter.add(1));
     await silence();
-    expect(await cluster.during(getOutcome(counter.add(1)))).toEqual(EXPIRED);
     expect(await cluster.during(counter.add(1))).toBe(2);
     expect(notifications).toHaveLength(1);
   });
@@ -70,14 +69,7 @@ describe('an expired session', () => {
     await cluster.during(counter.add(1));
     for (let round = 2; round < 5; round++) {
       await silence();
-      const [first, second] = await cluster.during(
-        Promise.all([getOutcome(counter.add(1)), getOutcome(counter.add(1))]),
-      );
-      // The client may or may not learn of the end before its next call.
-      expect([EXPIRED, round]).toContainEqual(first);
-      expect([EXPIRED, round, round + 1]).toContainEqual(second);
-      const now = (await cluster.during(counter.current())) - round + 1;
-      await cluster.during(counter.add(1 - now));
+      expect(await cluster.during(counter.add(1))).toBe(round);
     }
     expect(gaps).toEqual(['SessionExpired', 'SessionExpired', 'SessionExpired']);
     expect(new Set(notifications).size).toBe(3);
@@ -107,9 +99,11 @@ describe('an expired session', () => {
   it('fails the commands that still wait for room in the window', async () => {
     const { counter } = await connect();
     await cluster.during(counter.add(1));
-    await silence();
+    cut();
     const count = DEFAULT_WINDOW.maxInFlight + 5;
-    const outcomes = Array.from({ length: count }, () => getOutcome(counter.add(1)));
+    const patient = counter.with({ timeoutMs: 60_000 });
+    const outcomes = Array.from({ length: count }, () => getOutcome(patient.add(1)));
+    await silence();
     const queued = (await cluster.during(Promise.all(outcomes))).slice(-5);
     expect(queued).toEqual(Array.from({ length: 5 }, () => EXPIRED));
     expect(await cluster.during(counter.add(1))).toBe(2);
