@@ -41,9 +41,17 @@ export const freezes: Feature = {
       use({ random, sleep, spawn }) {
         const spawned: { kill(): void }[] = [];
         let runningCount = 0;
-        async function serve(client: Cluster): Promise<void> {
+        async function serve(client: Cluster, hasToken: boolean): Promise<void> {
           const writer = `function-${++functions}`;
-          await new ServerlessFunction({ client, random, receipts, run, stage: stage!, writer }).serve();
+          await new ServerlessFunction({
+            client,
+            hasToken,
+            random,
+            receipts,
+            run,
+            stage: stage!,
+            writer,
+          }).serve();
           runningCount -= 1;
           await client.close();
         }
@@ -51,8 +59,9 @@ export const freezes: Feature = {
           round() {
             if (!stage || runningCount >= 2) return;
             runningCount += 1;
-            const token = random() < 0.3 ? { token: TOKEN } : {};
-            spawned.push(spawn(serve, { sessionTimeoutMs: SESSION_TIMEOUT_MS, ...token }));
+            const hasToken = random() < 0.3;
+            const options = { sessionTimeoutMs: SESSION_TIMEOUT_MS, ...(hasToken && { token: TOKEN }) };
+            spawned.push(spawn((client) => serve(client, hasToken), options));
           },
           async stop() {
             // Many thaws come after the faults.
@@ -90,6 +99,8 @@ export const freezes: Feature = {
 
 interface FunctionOptions {
   readonly client: Cluster;
+  /** With a token, it starts with brief sessions. */
+  readonly hasToken: boolean;
   readonly random: Random;
   readonly receipts: Map<string, boolean>;
   readonly run: Run;
@@ -125,7 +136,7 @@ class ServerlessFunction {
   }
 
   async #freezeAndWrite(holding: Holding): Promise<void> {
-    const { random, run, stage, writer } = this.#options;
+    const { hasToken, random, run, stage, writer } = this.#options;
     const process = stage.world.scheduler.current as unknown as Process;
     const isHolder = holding === 'lock' || holding === 'signature';
     const request = Promise.withResolvers<void>();
@@ -152,7 +163,9 @@ class ServerlessFunction {
     // Faults may delay the command until its deadline, or until its next session has expired too.
     const isLate = performance.now() - startMs >= SESSION_TIMEOUT_MS / 2;
     const finding = `${writer} holds nothing, but has received ${error.message}`;
-    check(isLate || isExcused(error), 'thawed-clients-continue', finding);
+    // The operator may end a brief session at any time, and a fault may then take the reply that says so.
+    const isInDoubt = error.mayHaveHappened && hasToken;
+    check(isLate || isInDoubt || isExcused(error), 'thawed-clients-continue', finding);
   }
 
   /** Returns the error of the command, if a fault or a limit may have caused it. */
