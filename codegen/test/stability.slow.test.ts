@@ -43,12 +43,13 @@ describe('equal sources produce equal output', () => {
 
 /**
  * Claims that need the types of Decoraft: for the type arguments of a base class, the class that a mixin
- * returns, or a class without operations of its own. Without these types, the given message is among the
- * problems.
+ * returns, the events of a compiled class, or a class without operations of its own. Without these types, the given
+ * message is among the problems.
  */
 const NEEDS_DECORAFT: ReadonlyMap<string, string> = new Map([
   ['type_arguments_of_a_generic_base_are_applied', "uses event of 'decoraft', which cannot be resolved"],
   ['a_generic_base_may_come_from_another_file', "uses event of 'decoraft', which cannot be resolved"],
+  ['compiled_base_classes_are_rejected', 'Users: extends the compiled class Store'],
   ['mixins_are_resolved', 'Notes.touch: the result has a type that cannot be resolved'],
   ['unresolvable_base_classes_are_rejected', 'Foreign: extends Declared(StateMachine), which cannot be'],
 ]);

@@ -92,7 +92,9 @@ test('an override with a comment of its own inherits the declared errors', () =>
     'abstract class Base extends StateMachine {\n/** @throws {Known} */ @cmd write(): void {} }',
     'export class Own extends Base {\n/** Also counts. */ @cmd override write(): void { super.write(); } }',
   ];
-  expect(findProblems(classes)).toMatchObject([{ message: expect.stringContaining('the data of error known') }]);
+  expect(findProblems(classes)).toMatchObject([
+    { message: expect.stringContaining('the data of error known') },
+  ]);
 });
 
 test('refuses the items of a stream, and names the property and the remedies', () => {

@@ -136,7 +136,9 @@ class UnionSearch {
       const additional = other.properties
         // Two members that only differ in optional properties mean either of them, like `{ email } | { phone }`.
         .filter(({ optional }) => !optional || parts.length === declared.length)
-        .find(({ name, schema }) => schema.kind !== 'void' && meant.properties.every((own) => own.name !== name));
+        .find(
+          ({ name, schema }) => schema.kind !== 'void' && meant.properties.every((own) => own.name !== name),
+        );
       if (additional) {
         const small = this.#describe(meant);
         const large = this.#describe(other);
@@ -176,7 +178,10 @@ class UnionSearch {
 }
 
 function isOptional(schema: ConcreteSchema, step: string): boolean {
-  return schema.kind === 'object' && schema.properties.some(({ name, optional }) => optional && step === `.${name}`);
+  return (
+    schema.kind === 'object' &&
+    schema.properties.some(({ name, optional }) => optional && step === `.${name}`)
+  );
 }
 
 function areDisjoint(options: readonly ConcreteSchema[], others: readonly ConcreteSchema[]): boolean {

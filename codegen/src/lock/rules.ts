@@ -59,10 +59,7 @@ export const RULES = {
     'existing clients do not understand the new result',
     'Keep the old result, and return the new one from another operation.',
   ),
-  'event-value': clients(
-    'existing listeners do not understand the new value',
-    ADD_NEW_EVENT,
-  ),
+  'event-value': clients('existing listeners do not understand the new value', ADD_NEW_EVENT),
   'enum-changed': clients('existing clients still use the previous value of that member', KEEP_MEMBERS),
   'method-removed': clients('clients call it', 'Keep it until no client calls it.'),
   'method-arguments': clients(
@@ -94,10 +91,7 @@ export const RULES = {
     ADD_NEW_COMMAND,
   ),
   'command-arguments': clients('existing clients send arguments that it no longer accepts', ADD_NEW_COMMAND),
-  'event-parameters': clients(
-    'existing subscriptions have the previous parameters',
-    ADD_NEW_EVENT,
-  ),
+  'event-parameters': clients('existing subscriptions have the previous parameters', ADD_NEW_EVENT),
 
   'field-discarded': {
     verdict: 'drops data',

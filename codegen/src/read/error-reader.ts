@@ -18,7 +18,8 @@ export function readErrors(
 ): Pick<MemberModel, 'errors' | 'unreadableErrors'> {
   const all = comments.map((comment) => readComment(comment, types, locate));
   const errors: ErrorModel[] = [];
-  for (const each of all) errors.push(...each.errors.filter(({ code }) => errors.every((own) => own.code !== code)));
+  for (const each of all)
+    errors.push(...each.errors.filter(({ code }) => errors.every((own) => own.code !== code)));
   return { errors, unreadableErrors: all.flatMap(({ unreadableErrors }) => unreadableErrors) };
 }
 

@@ -185,5 +185,7 @@ function isClass({ name, source }: LockedClass, called: CalledService): boolean 
 
 /** Finds a method as a node does for a workflow: by its current name, or else by its first one. */
 function findMethod({ operations }: LockedClass, name: string): LockedOperation | undefined {
-  return operations.find((each) => each.name === name) ?? operations.find(({ id }) => id === stableHash(name));
+  return (
+    operations.find((each) => each.name === name) ?? operations.find(({ id }) => id === stableHash(name))
+  );
 }

@@ -11,7 +11,16 @@ afterEach(closeAll);
 
 async function start() {
   const peers = await freePeers(['a']);
-  const node = later(await startNode({ id: 'a', peers, dataDir: ':memory:', machines: {}, services: { greeter: new Renamed() }, http: true }));
+  const node = later(
+    await startNode({
+      id: 'a',
+      peers,
+      dataDir: ':memory:',
+      machines: {},
+      services: { greeter: new Renamed() },
+      http: true,
+    }),
+  );
   return { node, cluster: later(await connect([node.address])) };
 }
 

@@ -292,7 +292,9 @@ export class HttpApi implements HttpHandlers {
     } catch (thrown) {
       // A caller that disconnects is no failure for the log.
       const hasLeft = request.ended.aborted && thrown === request.ended.reason;
-      const error = hasLeft ? new DecoraftError('Cancelled', 'the caller has left') : this.#toPublicError(thrown);
+      const error = hasLeft
+        ? new DecoraftError('Cancelled', 'the caller has left')
+        : this.#toPublicError(thrown);
       response = toProblemResponse(explainCancellation(error, caller));
     }
     try {

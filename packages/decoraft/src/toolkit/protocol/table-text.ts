@@ -35,9 +35,7 @@ export function formatTable(table: OperationTable | ServiceTable): readonly stri
   if ('service' in table) {
     return [
       `service ${table.service}`,
-      ...table.methods.map(
-        (method) => `${method.kind === 'sub' ? 'sub' : 'rpc'} ${describeWithId(method)}`,
-      ),
+      ...table.methods.map((method) => `${method.kind === 'sub' ? 'sub' : 'rpc'} ${describeWithId(method)}`),
       ...types,
     ];
   }

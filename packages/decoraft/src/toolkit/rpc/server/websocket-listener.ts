@@ -98,7 +98,9 @@ export function webSocketListener(options: WebSocketListenerOptions): WebSocketL
       const handshakes = new Handshakes(options, warnings, accept, limits);
       const { routes = new HttpRoutes(options.logger) } = options;
       server.on('request', (request, response) =>
-        routeRequest({ ...options, routes }, request, response, findSeat?.(request.socket)),
+        whenNext(request, response, () =>
+          routeRequest({ ...options, routes }, request, response, findSeat?.(request.socket)),
+        ),
       );
       server.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) =>
         handshakes.handleOwn({ request, socket, head }, findSeat?.(request.socket)),
@@ -180,6 +182,18 @@ function createHttpServer(limits: RpcLimits, readsBodies: boolean): Server {
   });
 }
 
+const lastResponses = new WeakMap<object, ServerResponse>();
+
+/** Refuses a pipelined request, whose handler would run although its response may never be sent. */
+function whenNext({ socket }: IncomingMessage, response: ServerResponse, serve: () => void): void {
+  const previous = lastResponses.get(socket);
+  lastResponses.set(socket, response);
+  if (response.socket) serve();
+  // With TLS, the client may answer a complete response before Node.js has seen its write finish.
+  else if (previous?.socket && previous.writableEnded) response.once('socket', () => process.nextTick(serve));
+  else response.writeHead(503, { connection: 'close' }).end();
+}
+
 function routeRequest(
   { requiresTls, routes }: WebSocketListenerOptions & { routes: HttpRoutes },
   request: IncomingMessage,
@@ -188,10 +202,7 @@ function routeRequest(
 ): void {
   const parsed = new NodeRequest(request, response);
   const { api } = routes;
-  if (!response.socket) {
-    // A pipelined request would run its handler although its response may never be sent.
-    response.writeHead(503, { connection: 'close' }).end();
-  } else if (!api || !parsed.path.startsWith(api.prefix)) {
+  if (!api || !parsed.path.startsWith(api.prefix)) {
     serveNode(routes.handle, parsed, response);
   } else if (requiresTls && !isPrivate(request.socket)) {
     response.writeHead(426, { connection: 'close' }).end('This server requires TLS; use https://.\n');
