@@ -55,7 +55,7 @@ const TYPE_FAULTS: Readonly<Record<TypeFault, FaultMessage>> = {
   library: {
     code: 'type-library',
     describe: (text) => `is of type ${text}, which cannot be sent`,
-    remedy: `Use primitives, bigint, Date, Uint8Array (also for a Buffer), Map, Set, arrays or plain objects. For a value of Temporal, send its text. For typed arrays such as Float32Array, or a part that your values never have, ${MARK}.`,
+    remedy: `Use primitives, bigint, Date, Uint8Array (also for a Buffer), Map, Set, arrays or plain objects. For a value of Temporal, send its text. For a stream of a service, write AsyncIterable<Uint8Array>. For typed arrays such as Float32Array, or a part that your values never have, ${MARK}.`,
   },
   'added-property': {
     code: 'type-library',

@@ -145,7 +145,7 @@ describe('a sent stream', () => {
           },
         ],
       },
-      { interceptors: [(next) => (request) => next(request).catch(() => next(request))] },
+      { interceptors: [(send) => (request) => send(request).catch(() => send(request))] },
     );
     const file = open(PRESENT);
     expect([await rooms.upload(2, file), attempts]).toEqual([2, 2]);

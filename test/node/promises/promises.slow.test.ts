@@ -76,7 +76,7 @@ class Cell {
   }
 
   /** Resolves with the value or with the error. */
-  async call(options: Partial<Call> = {}): Promise<any> {
+  async call(options: Partial<Call> = {}): Promise<unknown> {
     const { id, kind } = this;
     const token = await createToken({ secret, id, roles: ['staff'] });
     const call = { address: this.served.host.address, id, kind, token, ...options };

@@ -49,8 +49,8 @@ export const PLAIN_SERVERS: readonly Mutation[] = [
     name: 'plain servers: the client delivers a late event',
     title: 'a slow subscriber',
     file: `${SOURCES}/toolkit/client/service-events.ts`,
-    find: 'monotonicMs() > dueMs',
-    replace: 'monotonicMs() > dueMs + 1e9',
+    find: 'monotonicMs() > dueMs) return subscription',
+    replace: 'monotonicMs() > dueMs + 1e9) return subscription',
   },
   {
     name: 'plain servers: a subscription stays with the former owner',

@@ -31,8 +31,8 @@ export const SERVICES: readonly Mutation[] = [
     test: 'test/toolkit/service/cancelled-streams.test.ts',
     title: 'a subscriber of a live query',
     file: 'packages/decoraft/src/toolkit/client/reads/live-query.ts',
-    find: 'onAbort(owner?.signal, unsubscribe)',
-    replace: 'onAbort(undefined, unsubscribe)',
+    find: 'onAbort(owner?.signal, () => {',
+    replace: 'onAbort(undefined, () => {',
   },
   {
     name: 'services: a loop over a live query outlives its stream',

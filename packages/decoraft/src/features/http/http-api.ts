@@ -660,6 +660,11 @@ function holdResponse({ mayHaveEffect, pass, request }: Exchange, bytes: number)
 /** The client inside the node was closed, not the request. */
 function explainCancellation(error: DecoraftError, caller: Caller): DecoraftError {
   if (error.code !== 'Cancelled' || !caller.hasEnded) return error;
-  const message = 'the node is stopping, or the token is no longer valid; retry';
-  return new DecoraftError(error.mayHaveHappened ? 'Indeterminate' : 'Unavailable', message);
+  const cause = 'the node is stopping, or the token is no longer valid';
+  return error.mayHaveHappened
+    ? new DecoraftError(
+        'Indeterminate',
+        `${cause}; the call may have run, so check its effect before you repeat it`,
+      )
+    : new DecoraftError('Unavailable', `${cause}; retry`);
 }

@@ -282,7 +282,8 @@ class TargetDescriber {
   #describePath(operation: ApiOperation, given: readonly Json[]): Json {
     const { name, types } = this.#target;
     const args = listArguments(operation);
-    const header = HEADERS[operation.kind];
+    // The events of a service are not stored, so they cannot be resumed.
+    const header = this.#target.kind === 'service' ? undefined : HEADERS[operation.kind];
     const responses = this.#describeResponses(operation);
     const methods = getHttpMethods(operation, types).map((method, at) => {
       const inQuery = method === 'GET' ? args.map((each) => this.#describeInQuery(each)) : [];

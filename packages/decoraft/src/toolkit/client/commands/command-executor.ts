@@ -505,6 +505,7 @@ export class CommandExecutor {
     let nextMs = Infinity;
     for (const command of this.#pending.toArray()) {
       if (command.deadlineMs <= nowMs) {
+        if (this.#inReview.has(command)) command.lastError = this.#options.review.lastError;
         if (command.sequence === 0) command.lastError = this.#pipeline?.overload ?? command.lastError;
         this.#cancel(command, command.createTimeoutError());
       } else nextMs = Math.min(nextMs, command.deadlineMs);

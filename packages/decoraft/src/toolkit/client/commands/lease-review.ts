@@ -29,6 +29,8 @@ export class LeaseReview {
   staleAtMs = Infinity;
   /** The operations of the commands that were sent since the last lease has ended, by machine. */
   readonly sent = new Map<string, Set<number>>();
+  /** Why the latest heartbeat has failed, for the errors of waiting commands that time out. */
+  lastError: DecoraftError | undefined;
   readonly #options: LeaseReviewOptions;
   #running: PromiseWithResolvers<DecoraftError | undefined> | undefined;
 
@@ -48,6 +50,7 @@ export class LeaseReview {
   join(): Promise<DecoraftError | undefined> | undefined {
     if (!this.#running && this.#options.isIdle()) {
       this.#running = Promise.withResolvers();
+      this.lastError = undefined;
       this.#options.sendHeartbeat();
     }
     return this.#running?.promise;

@@ -183,12 +183,13 @@ export class SessionKeepAlive {
    * busy with a large message. Returns whether to try another route at once.
    */
   async #sendOnce(): Promise<boolean> {
-    const { nodes, ports, positions, session: getSession } = this.#options;
+    const { nodes, ports, positions, review, session: getSession } = this.#options;
     const session = getSession();
     if (session === undefined) return false;
     const route = await nodes.toLeader().catch((thrown: unknown) => {
+      if (review) review.lastError = DecoraftError.from(thrown);
       // Refused credentials end the waiting commands with their own error.
-      if (!isTransient(thrown) && !isTokenRefused(thrown)) this.#options.review?.finish();
+      if (!isTransient(thrown) && !isTokenRefused(thrown)) review?.finish();
     });
     if (!route) return false;
     const isFull =
@@ -246,6 +247,7 @@ export class SessionKeepAlive {
       return false;
     } catch (thrown) {
       const error = DecoraftError.from(thrown);
+      if (review) review.lastError = error;
       // The next heartbeat goes to another node, if one is known.
       if (isOutOfService(error)) {
         const hasOtherNode = nodes.noteOutOfService(address, error);

@@ -128,6 +128,8 @@ export class EventService {
    * missing on a new leader, which therefore first applies its predecessors' entries.
    */
   async #checkSession(node: RaftNode, session: SessionId, call: CallContext): Promise<void> {
+    // Commands may wait for a heartbeat, so its refusal must name the same cause as theirs would.
+    if (!node.isLeader && node.isElected) node.verification.assertUsable();
     if (!node.isLeader) throw createNotLeaderError(node);
     const foreign = findForeignSessionError(node.cluster, call);
     if (foreign) throw foreign;
