@@ -48,6 +48,10 @@ export async function compileTests({ within = ['test'], neededBy, keepsOlderRele
   });
   if (outdated.length === 0) return;
   console.log(`Compiling the classes of the tests in ${outdated.length} folders`);
+  // The generator also reads nested folders, so none may vanish while another process runs it.
+  for (const folder of outdated)
+    for (const name of ['generated', 'releases'])
+      rmSync(join(folder, name), { recursive: true, force: true });
   const count = Math.min(MAX_PROCESSES, Math.ceil(outdated.length / FOLDERS_PER_PROCESS));
   const exits = Array.from({ length: count }, (_, worker) => {
     const share = outdated.filter((_folder, at) => at % count === worker);
@@ -85,8 +89,6 @@ async function compileFolders(folders) {
   const generator = hashGenerator();
   for (const folder of folders) {
     const stamp = { generator, sources: hashSources(folder) };
-    for (const name of ['generated', 'releases'])
-      rmSync(join(folder, name), { recursive: true, force: true });
     if (await releaseAll(folder, codegen)) writeFileSync(getStampPath(folder), JSON.stringify(stamp));
     else process.exitCode = 1;
   }

@@ -126,6 +126,14 @@ describe('a sent stream', () => {
     expect(logged).toEqual([]);
   });
 
+  it('is closed by the signal of a call whose loop never starts', async () => {
+    const { open, rooms } = await start();
+    const [file, cancelling] = [open(PRESENT), new AbortController()];
+    rooms.with({ signal: cancelling.signal }).echo(1, file);
+    cancelling.abort();
+    expect(file.destroyed).toBe(true);
+  });
+
   it('keeps an error from before its loop for that loop', async () => {
     const { open, rooms } = await start();
     const missing = open(MISSING);

@@ -82,7 +82,7 @@ export {
   type LimiterClientId,
   type TryAcquireOptions,
 } from './fair-limiter.js';
-export { holdBackErrors, isCausedByClosing, OwnedStreams, wasReleased } from './owned-streams.js';
+export { isCausedByClosing, OwnedStreams, ownUntilLoop, wasReleased } from './owned-streams.js';
 export { unknownFormat } from './formats.js';
 export { type Brand, hash128, hash32, Hasher128, stableHash } from './hash.js';
 export { DurationHistogram } from './histogram.js';

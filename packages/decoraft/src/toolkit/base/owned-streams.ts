@@ -3,6 +3,7 @@
  * it is read: it holds a descriptor, and its unhandled `error` event ends the process. A call may read it late, or never.
  */
 import { hasCode } from './errors.js';
+import { onAbort } from './events.js';
 
 interface NodeStream {
   on(event: 'error', listener: () => void): this;
@@ -16,7 +17,7 @@ const released = new WeakSet<object>();
 export const wasReleased = (stream: object): boolean => released.has(stream);
 
 /** Keeps the `error` event of a stream from ending the process. A later loop over the stream still throws that error. */
-export function holdBackErrors(value: unknown): void {
+function holdBackErrors(value: unknown): void {
   if (isNodeStream(value)) value.off('error', ignore).on('error', ignore);
 }
 
@@ -40,6 +41,14 @@ export class OwnedStreams {
     this.#hasEnded = true;
     for (const stream of this.#streams) close(stream);
   };
+}
+
+/** Owns the stream of a call that may never begin, and closes it if a signal aborts. The result ends that ownership. */
+export function ownUntilLoop(value: unknown, signals: readonly (AbortSignal | undefined)[]): () => void {
+  if (!isNodeStream(value) && !(value instanceof ReadableStream)) return ignore;
+  holdBackErrors(value);
+  const stops = signals.map((signal) => onAbort(signal, () => close(value)));
+  return () => stops.forEach((stop) => stop());
 }
 
 /** Whether an error only shows that a stream was closed or cancelled, so that no log needs it. */

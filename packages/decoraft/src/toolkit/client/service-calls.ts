@@ -5,11 +5,11 @@ import {
   DecoraftError,
   getDetail,
   hasCode,
-  holdBackErrors,
   isCausedByClosing,
   type Logger,
   onAbort,
   OwnedStreams,
+  ownUntilLoop,
   type Resolvers,
   type StopListening,
   waitForItem,
@@ -148,8 +148,8 @@ export class ServiceCalls implements ServiceCaller {
     // The call is only sent when a loop starts, and the caller may have changed its objects by then.
     const call = { ...given, args: copyData(given.args) };
     const options = withStreamSignal(ownOptions);
-    // A stream may fail before the first loop.
-    holdBackErrors(call.source);
+    const { closed } = this.#options;
+    const handOver = ownUntilLoop(call.source, [closed, options.signal]);
     const begin: ServiceStreamOptions['begin'] = (ended, endAtReset, streams) =>
       this.#options.run(createRequest('stream', call, options), (request, resolvers, epoch) => {
         streams.add(request.source);
@@ -160,9 +160,11 @@ export class ServiceCalls implements ServiceCaller {
           requestSignal && requestSignal !== options.signal ? AbortSignal.any([ended, requestSignal]) : ended;
         settleWith(resolvers, this.#stream(call, request, combinedSignal, decodeValue));
       });
-    const { closed } = this.#options;
     return {
-      [Symbol.asyncIterator]: () => new ServiceStream({ call, signal: options.signal, closed, begin }),
+      [Symbol.asyncIterator]() {
+        handOver();
+        return new ServiceStream({ call, signal: options.signal, closed, begin });
+      },
     };
   }
 
