@@ -290,7 +290,7 @@ export class HttpApi implements HttpHandlers {
       await pass.work(() => undefined);
       response = await this.#respond(exchange);
     } catch (thrown) {
-      // A caller that disconnects is no failure for the log.
+      // The log does not need a caller that has disconnected.
       const hasLeft = request.ended.aborted && thrown === request.ended.reason;
       const error = hasLeft
         ? new DecoraftError('Cancelled', 'the caller has left')

@@ -27,7 +27,7 @@ export class Ending {
 
   /** Must be called at most once. */
   report(reason: DecoraftError | undefined): void {
-    // Each call of a streaming method ends what it has opened with `Cancelled`, so that is no fault.
+    // Each call of a streaming method ends what it has opened with `Cancelled`, so that needs no warning.
     if (reason && reason.code !== 'Cancelled' && !this.#isAwaited) this.#cluster.warn(this.#warning, reason);
     this.#reason.resolve(reason);
   }

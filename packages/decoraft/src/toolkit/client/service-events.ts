@@ -131,7 +131,7 @@ export class EventFeed implements SubscriptionFeed {
         const dueMs = this.#measure(batch) + batch.transferMs;
         // Check the oldest unread event, or a consumer that has stopped could hold 1,024 large events.
         this.#assertInTime((subscription.oldestUnread as TimedEvent | undefined)?.dueMs ?? Infinity);
-        // The unread events are still in time, such as a large one behind which this batch has waited.
+        // The unread events are still in time, such as a large one for which this batch has waited.
         if (clock.monotonicMs() > dueMs) return subscription.end(createSlowSubscriberError(what));
         for (const value of batch.values) {
           // A burst can fill the queue even for a fast consumer, so let the consumer run before failing.
