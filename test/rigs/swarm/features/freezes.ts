@@ -2,6 +2,7 @@ import { Locks } from '@decoraft/collections';
 import { Lock } from '@decoraft/collections/client';
 import type { Cluster } from 'decoraft/client';
 import { DecoraftError, getDetail, type Random } from 'decoraft/internal/base';
+import { isBriefSession, type SessionId } from 'decoraft/internal/protocol';
 import { choose, integerBetween, isExpected, type Stage } from 'decoraft/internal/testing';
 import { entities } from 'decoraft/server';
 import { call, check, type Feature, isAboveLimit, type Run } from '../feature.js';
@@ -41,11 +42,10 @@ export const freezes: Feature = {
       use({ random, sleep, spawn }) {
         const spawned: { kill(): void }[] = [];
         let runningCount = 0;
-        async function serve(client: Cluster, hasToken: boolean): Promise<void> {
+        async function serve(client: Cluster): Promise<void> {
           const writer = `function-${++functions}`;
           await new ServerlessFunction({
             client,
-            hasToken,
             random,
             receipts,
             run,
@@ -61,7 +61,7 @@ export const freezes: Feature = {
             runningCount += 1;
             const hasToken = random() < 0.3;
             const options = { sessionTimeoutMs: SESSION_TIMEOUT_MS, ...(hasToken && { token: TOKEN }) };
-            spawned.push(spawn((client) => serve(client, hasToken), options));
+            spawned.push(spawn((client) => serve(client), options));
           },
           async stop() {
             // Many thaws come after the faults.
@@ -99,8 +99,6 @@ export const freezes: Feature = {
 
 interface FunctionOptions {
   readonly client: Cluster;
-  /** With a token, it starts with brief sessions. */
-  readonly hasToken: boolean;
   readonly random: Random;
   readonly receipts: Map<string, boolean>;
   readonly run: Run;
@@ -136,7 +134,7 @@ class ServerlessFunction {
   }
 
   async #freezeAndWrite(holding: Holding): Promise<void> {
-    const { hasToken, random, run, stage, writer } = this.#options;
+    const { random, run, stage, writer } = this.#options;
     const process = stage.world.scheduler.current as unknown as Process;
     const isHolder = holding === 'lock' || holding === 'signature';
     const request = Promise.withResolvers<void>();
@@ -164,7 +162,7 @@ class ServerlessFunction {
     const isLate = performance.now() - startMs >= SESSION_TIMEOUT_MS / 2;
     const finding = `${writer} holds nothing, but has received ${error.message}`;
     // The operator may end a brief session at any time, and a fault may then take the reply that says so.
-    const isInDoubt = error.mayHaveHappened && hasToken;
+    const isInDoubt = error.mayHaveHappened && isBriefSession(readSession(error));
     check(isLate || isInDoubt || isExcused(error), 'thawed-clients-continue', finding);
   }
 
@@ -184,6 +182,10 @@ class ServerlessFunction {
     }
   }
 }
+
+/** Every client with a token starts with brief sessions, also one whose token the feature `access` has set. */
+const readSession = ({ message }: DecoraftError) =>
+  Number(/session (\d+)/.exec(message)?.[1] ?? 0) as SessionId;
 
 /** Whether a limit, an operator or a reset has refused the command, and not the state that the freeze has left. */
 function isExcused(error: DecoraftError): boolean {

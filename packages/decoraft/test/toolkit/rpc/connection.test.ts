@@ -146,7 +146,7 @@ describe('a half-open connection', () => {
     lost.down = true;
     await pass(500);
     expect(await call).toMatchObject({ code: 'Unavailable', mayHaveHappened: true });
-    expect((await channel.closed).message).toContain('silent');
+    expect((await channel.closed).message).toMatch(/silent for \d+(\.\d)? s$/);
   });
 
   test('is closed by the server, whose handlers are cancelled', async () => {
