@@ -65,7 +65,7 @@ export class GroupRelay {
     this.#options = options;
     this.#forwarder = new LeaderForwarder(options.service, options.ports, { [RELAYED]: '1' });
     const { children, events, info, join, joinCheck, keepAlive, live, propose, query } = GROUP_METHOD;
-    const { relayEvents, relayKeepAlive, watch } = GROUP_METHOD;
+    const { mayHold, relayEvents, relayKeepAlive, watch } = GROUP_METHOD;
     const unary = (name: string, sentAs = name): Method => ({
       kind: 'unary',
       name,
@@ -83,7 +83,7 @@ export class GroupRelay {
       { kind: 'unary', name: watch, handle: (payload, call) => this.#watch(payload, call) },
       unary(keepAlive, relayKeepAlive),
       stream(events, relayEvents),
-      ...[relayKeepAlive, info, children, join, joinCheck].map((name) => unary(name)),
+      ...[relayKeepAlive, mayHold, info, children, join, joinCheck].map((name) => unary(name)),
       ...[relayEvents, ...options.streams].map((name) => stream(name)),
     ];
     this.methods = methods.map(addAccess);
