@@ -1,7 +1,14 @@
 import { createRefusal, DecoraftError } from 'decoraft/internal/base';
 import type { PlacementOverview } from 'decoraft/internal/features/placement';
 import { forceNewCluster, type NodeDescription, planForcedCluster } from 'decoraft/internal/node';
-import type { Dialer } from 'decoraft/internal/rpc';
+import {
+  encodeCommandNames,
+  GROUP_METHOD,
+  groupServiceName,
+  machineId,
+  operationId,
+} from 'decoraft/internal/protocol';
+import { decodeValue, type Dialer, methodId, openChannel, serviceId } from 'decoraft/internal/rpc';
 import { Member, Observer } from 'decoraft/membership';
 import { entities, type PlacementOptions } from 'decoraft/server';
 import { afterEach, describe, expect, it, vi } from 'vitest';
@@ -223,6 +230,19 @@ describe('placed groups', () => {
     await cluster.during(counter.add(3));
     await cluster.during(cluster.node(leader, 'orders').close({ handOver: false }));
     expect(await cluster.during(counter.add(4))).toBe(7);
+  });
+
+  it('tell a thawed client through a relay that its commands have held nothing', async () => {
+    await createCluster('abcd');
+    await settle();
+    const spare = [...cluster.nodes].find(([, node]) => !node.groups.has('orders'))![0];
+    const options = { clock: cluster.clock, transport: cluster.network };
+    const channel = await cluster.during(openChannel(cluster.address(spare), options));
+    const request = encodeCommandNames([[machineId('counter'), operationId('add')]]);
+    const service = serviceId(groupServiceName('orders'));
+    const response = await cluster.during(channel.call(service, methodId(GROUP_METHOD.mayHold), request));
+    channel.close();
+    expect(decodeValue(response)).toBe(false);
   });
 
   it('leave a leader that was removed from main without a drain, and still runs', async () => {
