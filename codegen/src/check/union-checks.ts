@@ -36,7 +36,7 @@ const TAG_KINDS: ReadonlySet<Schema['kind']> = new Set(['literal', 'boolean', 'n
 const MAX_SHOWN_NAMES = 5;
 
 const REMEDY =
-  "Give each member a tag, such as `kind: 'profile'`, or return the members from different methods. If every caller may see all properties, write one type in which the additional ones are optional.";
+  "Add a tag to each member, such as `kind: 'profile'`, or return the members from different methods. If every caller may see all properties, write one type in which the additional ones are optional.";
 
 /** Reports each union of a class once, where it is first used. The class must have passed `TypeChecks`. */
 export function checkUnions({ definitions, members, name }: ClassModel): readonly Finding[] {

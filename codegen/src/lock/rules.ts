@@ -15,7 +15,7 @@ const safe = (why: string): RuleEntry => ({ verdict: 'safe', why });
 const clients = (why: string, remedy: string): RuleEntry => ({ verdict: 'breaks clients', why, remedy });
 const log = (why: string, remedy: string): RuleEntry => ({ verdict: 'breaks the log', why, remedy });
 
-export const KEEP_MEMBERS = 'Give each member its earlier value, and add new members at the end.';
+export const KEEP_MEMBERS = 'Restore the earlier value of each member, and add new members at the end.';
 const ADD_NEW_EVENT = 'Add a new event, and keep this one until no client subscribes to it.';
 const ADD_NEW_COMMAND = 'Add a new command, and keep this one until no client calls it.';
 

@@ -15,7 +15,7 @@ export interface Visit {
   stream?: Readable;
 }
 
-/** Has one member for each kind of call. Each throws for the ID `declined`, and otherwise lasts until it is finished. */
+/** Serves every kind of call. A call throws for the ID `declined`, and otherwise lasts until the test finishes it. */
 export class Desk extends RpcService {
   static readonly service = 'desk';
   static override readonly roles = ['staff'];

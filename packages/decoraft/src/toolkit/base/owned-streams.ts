@@ -28,8 +28,7 @@ export class OwnedStreams {
 
   /** Ignores a value that is not such a stream. */
   add(value: unknown): void {
-    const isStream = isNodeStream(value) || value instanceof ReadableStream;
-    if (!isStream || this.#streams.has(value)) return;
+    if (!isStream(value) || this.#streams.has(value)) return;
     holdBackErrors(value);
     this.#streams.add(value);
     if (this.#hasEnded) close(value);
@@ -45,7 +44,7 @@ export class OwnedStreams {
 
 /** Owns the stream of a call that may never begin, and closes it if a signal aborts. The result ends that ownership. */
 export function ownUntilLoop(value: unknown, signals: readonly (AbortSignal | undefined)[]): () => void {
-  if (!isNodeStream(value) && !(value instanceof ReadableStream)) return ignore;
+  if (!isStream(value)) return ignore;
   holdBackErrors(value);
   const stops = signals.map((signal) => onAbort(signal, () => close(value)));
   return () => stops.forEach((stop) => stop());
@@ -55,6 +54,10 @@ export function ownUntilLoop(value: unknown, signals: readonly (AbortSignal | un
 export function isCausedByClosing(thrown: unknown): boolean {
   const { code, name } = Object(thrown) as { readonly code?: unknown; readonly name?: unknown };
   return hasCode(thrown, 'Cancelled') || name === 'AbortError' || code === 'ERR_STREAM_PREMATURE_CLOSE';
+}
+
+function isStream(value: unknown): value is NodeStream | ReadableStream {
+  return isNodeStream(value) || value instanceof ReadableStream;
 }
 
 function isNodeStream(value: unknown): value is NodeStream {

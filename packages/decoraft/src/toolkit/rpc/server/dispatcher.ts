@@ -329,7 +329,7 @@ export class Dispatcher {
     const items = acceptsItems
       ? this.#requestStreams.open(requestId, callerWindowBytes, registered.serviceLimiter)
       : undefined;
-    // Built-in streams open no subscriptions. Those of an event's `admit` may serve other subscribers too.
+    // Built-in streams open no subscriptions. A subscription that `admit` opens may serve other subscribers too.
     const scope =
       isBuiltInService(registered.service) || method.subscription
         ? undefined

@@ -47,7 +47,7 @@ export interface SessionsPage {
 
 /** A client's session. The time of the last keep-alive is missing, because only the leader knows it. */
 export interface SessionRecord {
-  /** Rises with each session of the group. That of a brief session is 2⁵² or more. */
+  /** Rises with each session of the group. The ID of a brief session is at least 2⁵². */
   readonly id: number;
   /** ID of the principal that opened it; absent without authentication. */
   readonly principal?: string;
