@@ -16,6 +16,7 @@
  * - `lock/`: `decoraft.lock.json`, and how classes changed since it was written.
  * - `read/fingerprint/` hashes the code that can affect a state, and `releases/` keeps that code, with the help of
  *   `bundler.ts`. `evolution.ts` compares the classes with the lock and the releases.
+ * - `proofs/`: compiled methods → the guards that a node can omit.
  * - `write-files.ts`: output files, stale files, files without a source.
  */
 export { readImports } from './bundler.js';
@@ -41,6 +42,7 @@ export {
   freeze,
   keepDraft,
   listUnbuiltIndexes,
+  listUnprovedMethods,
   listUnreleased,
   prune,
   removeUnusedParts,

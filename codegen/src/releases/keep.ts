@@ -17,6 +17,7 @@ import { lockText } from '../lock/lock-text.js';
 import { getClassKey, trimsErrors } from '../lock/lock.js';
 import { readConditions } from '../modules/graph.js';
 import { compileProgram, type ModuleCode } from '../modules/program.js';
+import { proveClasses, type ProvedMethod } from '../proofs/prove.js';
 import { writeFiles } from '../write-files.js';
 import { writeDraft } from './drafts.js';
 import type { KeptCode, ReleaseFolder } from './folder.js';
@@ -26,6 +27,7 @@ import { type Application, type Build, isBuiltIn } from './plan.js';
 import { retire } from './retired.js';
 import { createStored, type Stored } from './stored-text.js';
 
+const FIRST_RULES_WITH_PROOFS = 4;
 const NEW_RULES = `All classes move to version ${RULES_VERSION} of the rules, whose differences Decoraft's changelog lists. Run your tests.`;
 
 /**
@@ -33,12 +35,14 @@ const NEW_RULES = `All classes move to version ${RULES_VERSION} of the rules, wh
  *
  * @throws Error If the bundler fails.
  */
-export function freeze({ builds: unsorted, id, name, number, root, rules }: Application): KeptCode {
-  // Classes load in this order, which must not change when a file moves. `ClassReader` assumes the same order.
-  const builds = unsorted.toSorted((one, other) => compareText(one.name, other.name));
-  const { classes, externals, modules: compiled } = compile(builds, root);
+export function freeze(application: Application): KeptCode {
+  const { id, name, number, rules } = application;
+  const builds = sortBuilds(application);
+  const program = compile(builds, application.root);
+  const { classes, externals, modules: compiled } = program;
+  const proved = rules >= FIRST_RULES_WITH_PROOFS ? proveClasses(program, builds.map(listMethods)) : [];
   const modules = compiled.map(({ code, ...head }) => createStored(head, code));
-  const descriptions = builds.map((build) => describeClass(build, rules));
+  const descriptions = builds.map((build, at) => describeClass(build, rules, proved[at]?.proofs));
   return {
     manifest: {
       application: name,
@@ -54,6 +58,29 @@ export function freeze({ builds: unsorted, id, name, number, root, rules }: Appl
     },
     parts: new Map([...descriptions, ...modules].map((part) => [part.hash, part])),
   };
+}
+
+/** Describes each command and query that keeps all guards, as in `Till.sell: src/till.ts:7 passes a method on`. */
+export function listUnprovedMethods(application: Application): { lines: string[]; methodCount: number } {
+  const builds = sortBuilds(application);
+  const methods = builds.map(listMethods);
+  const lines = proveClasses(compile(builds, application.root), methods).flatMap(({ obstacles }, at) =>
+    Array.from(obstacles, ([method, reason]) => `${builds[at]!.name}.${method}: ${reason}`),
+  );
+  return { lines, methodCount: methods.flat().length };
+}
+
+/** Classes load in this order, which must not change when a file moves. `ClassReader` assumes the same order. */
+function sortBuilds({ builds }: Application): readonly Build[] {
+  return builds.toSorted((one, other) => compareText(one.name, other.name));
+}
+
+/** Leaves out the commands of a workflow, which Decoraft implements. */
+function listMethods({ model }: Build): readonly ProvedMethod[] {
+  return model.members.flatMap(({ decorators: [decorator], name }) => {
+    const kind = decorator?.name;
+    return kind === 'qry' || (kind === 'cmd' && !model.workflow) ? { name, kind } : [];
+  });
 }
 
 function compile(builds: readonly Build[], root: string) {
@@ -78,11 +105,18 @@ function compile(builds: readonly Build[], root: string) {
   }
 }
 
-function describeClass(build: Build, rules: number): Stored<ClassDescription> {
+function describeClass(
+  build: Build,
+  rules: number,
+  proofs: ClassDescription['proofs'],
+): Stored<ClassDescription> {
   const table = formatTable(createOperationTable(build.model, build.version)).join('\n');
   const entry = lockText({ classes: [build] }).replaceAll(/\n */g, '');
   const errors = trimsErrors(rules) ? createErrorTypes(build.model) : undefined;
-  return createStored({ table, ...createFacts(build), ...(errors && { errors }) }, entry);
+  return createStored(
+    { table, ...createFacts(build), ...(errors && { errors }), ...(proofs && { proofs }) },
+    entry,
+  );
 }
 
 /** Keeps the current code on this computer, for nodes and tests. Throws like {@link freeze}. */

@@ -9,6 +9,7 @@ import {
   keepDraft,
   type KeptCode,
   listUnbuiltIndexes,
+  listUnprovedMethods,
   listUnreleased,
   prune,
   readLock,
@@ -38,6 +39,7 @@ interface ReleaseFlags extends SourceFlags {
   readonly check?: true;
   readonly discard?: readonly string[];
   readonly from?: string;
+  readonly listGuarded?: true;
   readonly prune?: string;
   readonly repair?: true;
 }
@@ -82,6 +84,12 @@ export const releaseCommand: CliCommand<ReleaseFlags> = {
           'Replace a released migrate() that has failed. Data that it has converted stays as it is.',
         ).conflicts(['check', 'prune']),
       )
+      .addOption(
+        new Option(
+          '--list-guarded',
+          'Only generate, and list the commands and queries that keep all guards of the state, each with the line that causes it.',
+        ).conflicts(['check', 'discard', 'from', 'prune']),
+      )
       .option('--out <dir>', 'As for `generate`.')
       .option('--no-links', 'As for `generate`.')
       .addOption(createTsconfigOption(terminal)),
@@ -90,12 +98,13 @@ export const releaseCommand: CliCommand<ReleaseFlags> = {
 
 async function run(patterns: readonly string[], flags: ReleaseFlags, terminal: Terminal): Promise<ExitCode> {
   const options = { ...toGenerateOptions(patterns, flags, terminal), lockPath: findLockPath(terminal.cwd) };
-  const takesNewRules = !flags.check && flags.prune === undefined;
+  const takesNewRules = !flags.check && !flags.listGuarded && flags.prune === undefined;
   const generator = createGenerator({ ...options, repairsMigration: flags.repair ?? false, takesNewRules });
   const result = generator.generate();
   const { application } = result;
   // The classes have problems, or are all services.
   if (!application) return flags.check ? check(result, terminal) : write(result, terminal);
+  if (flags.listGuarded) return listGuarded(application, result, terminal);
   const deleted = new DeletedReleases(application, terminal);
   if (deleted.reportHiddenRevert()) return EXIT.failed;
   if (flags.check) return deleted.report() ? EXIT.failed : check(result, terminal);
@@ -139,6 +148,16 @@ async function release(generator: Generator, terminal: Terminal): Promise<ExitCo
     for (const line of describeIndexBuilds(indexes)) terminal.print(line);
     terminal.print('Commit the release with the generated files, and deploy.');
   }
+  return exitCode;
+}
+
+function listGuarded(application: Application, result: GenerateResult, terminal: Terminal): ExitCode {
+  // Machines may import generated files.
+  const exitCode = write(result, { ...terminal, print: () => undefined });
+  if (exitCode !== EXIT.done) return exitCode;
+  const { lines, methodCount } = listUnprovedMethods(application);
+  for (const line of lines) terminal.print(line);
+  terminal.print(`Proved: ${methodCount - lines.length} of ${methodCount} commands and queries.`);
   return exitCode;
 }
 

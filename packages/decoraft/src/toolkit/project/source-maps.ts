@@ -1,8 +1,8 @@
 import { encode, type SourceMapSegment } from '@jridgewell/sourcemap-codec';
 import { readFileSync } from 'node:fs';
 import { pathToFileURL } from 'node:url';
-import { getLinesPath } from '../protocol/index.js';
-import type { LineMap, LocalSources } from '../state-machine/index.js';
+import { getLinesPath, type LineMap } from '../protocol/index.js';
+import type { LocalSources } from '../state-machine/index.js';
 import { findProjectFile } from './paths.js';
 
 export const localSources: LocalSources = {

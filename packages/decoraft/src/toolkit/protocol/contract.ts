@@ -8,6 +8,7 @@ import {
 } from './compatibility.js';
 import { takesEntityKey } from './entities.js';
 import { type CallTarget, readArguments, type ReadArgumentsOptions } from './positional/arguments.js';
+import { POSITIONAL_MARK } from './positional/buffers.js';
 import { getNamedType, type NamedTypes, type Operation, type ServiceMethod } from './schema.js';
 import { findReferencedNames } from './schema-parts.js';
 import { argumentsSchema, describeOperation, operationText, schemaText } from './schema-text.js';
@@ -160,6 +161,11 @@ export function prependContractHash(hash: number, args: Uint8Array): Uint8Array 
 export function readContractHash(bytes: Uint8Array): number | undefined {
   if (bytes[0] !== CONTRACT_MARK || bytes.length <= HEADER_BYTES) return undefined;
   return (bytes[1]! | (bytes[2]! << 8) | (bytes[3]! << 16) | (bytes[4]! << 24)) >>> 0;
+}
+
+/** Whether the arguments of a call are encoded by position. Those decode to trees of plain data with their own memory. */
+export function hasPositionalArguments(bytes: Uint8Array): boolean {
+  return bytes[bytes[0] === CONTRACT_MARK ? HEADER_BYTES : 0] === POSITIONAL_MARK;
 }
 
 export interface ReadOptions extends ReadArgumentsOptions {

@@ -60,10 +60,12 @@ export {
   type Sources,
   stripTrivia,
 } from './project-files.js';
+export { findSourceLine, type LineMap, type LinePart, type ModuleCode, parseLines } from './module-lines.js';
 export {
   type ClassCode,
   type ClassDescription,
   formatStored,
+  type MethodProof,
   parseStored,
   type ReleaseManifest,
   RULES_VERSION,
@@ -131,6 +133,7 @@ export {
   contractHash,
   createContract,
   getContractHash,
+  hasPositionalArguments,
   prependContractHash,
   readCall,
   readContractHash,

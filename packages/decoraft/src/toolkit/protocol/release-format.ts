@@ -49,6 +49,26 @@ export interface ClassDescription {
   readonly takesArguments?: boolean;
   /** Missing if no method declares an error, and in a release with rules before version 4. */
   readonly errors?: ErrorTypes;
+  /** By the names of the commands and queries that have one. Missing in a release with rules before version 4. */
+  readonly proofs?: Readonly<Record<string, MethodProof>>;
+}
+
+/**
+ * The generator's proof that a method only uses the members of `this` that it names, and passes stored objects to no
+ * unknown code. A proved query also changes no object except those that it has created.
+ */
+export interface MethodProof {
+  /** For a method or getter of the user, the `stableHash` of its text. For a field or a member of `StateMachine`, 0. */
+  readonly members: Readonly<Record<string, number>>;
+  /** The top-level variables that it reads. The proof only holds if their values are data. */
+  readonly constants?: readonly (readonly [module: string, name: string])[];
+  /** Set if a command changes no argument, and keeps none outside of the state. */
+  readonly onlyStoresArguments?: true;
+  /**
+   * The callbacks of a command that change nothing, and only read named properties of their element. Has those names,
+   * by the `stableHash` of each callback's text.
+   */
+  readonly scans?: Readonly<Record<number, readonly string[]>>;
 }
 
 /**

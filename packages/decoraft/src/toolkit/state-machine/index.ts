@@ -150,13 +150,7 @@ export {
   toActivatedOperations,
   toDefinition,
 } from './machines/machine-versions.js';
-export {
-  type LineMap,
-  type LocalSources,
-  type ModuleCode,
-  setLocalSources,
-  toSourceStack,
-} from './fields/source-lines.js';
+export { type LocalSources, setLocalSources, toSourceStack } from './fields/source-lines.js';
 export { checkProgram } from './modules/check.js';
 export { loadProgram, type ReleasedProgram } from './modules/load.js';
 export type { Project } from './machines/versioned-machine.js';

@@ -17,7 +17,7 @@ import {
 import { isDense } from './before-images.js';
 import { createFault, type Fault, findLoss, findOpaqueValue, haveOverlap, OVERLAP } from './losses.js';
 import { weighHoles, weighObject, weighSlot } from './memory.js';
-import { createEmpty, isLockedByUser, isReference, type Properties } from './object-graph.js';
+import { createEmpty, findReachable, isLockedByUser, isReference, type Properties } from './object-graph.js';
 
 /** No result could hold such an array, which one assignment creates. */
 export const SPARSE_ARRAY = `an array with holes and a length of ${MAX_VALUE_ITEMS} or more`;
@@ -36,12 +36,31 @@ export class Intake {
   bytes = 0;
   readonly #rules: number;
   readonly #owner: Owner | undefined;
+  /** An adopted object is its own copy. */
   #copies: Map<object, object> | undefined;
+  #adopted: readonly unknown[] | undefined;
+  /** All objects within {@link #adopted}. Created on first use: most commands store whole arguments, or none. */
+  #adoptedParts: ReadonlySet<object> | undefined;
 
   /** @param rules From version 2 on, an object is refused if its copy would behave differently. See `losses.ts`. */
   constructor(rules: number, owner?: Owner) {
     this.#rules = rules;
     this.#owner = owner;
+  }
+
+  /**
+   * Makes the state keep these values and their parts as they are. They are only weighed.
+   *
+   * @param values Trees of plain data with their own memory. No code may change them, or keep them outside of the state.
+   */
+  adopt(values: readonly unknown[]): void {
+    if (values.some(isReference)) this.#adopted = values;
+  }
+
+  #isAdopted(object: object): boolean {
+    const adopted = this.#adopted;
+    if (!adopted) return false;
+    return adopted.includes(object) || (this.#adoptedParts ??= findReachable(adopted)).has(object);
   }
 
   /**
@@ -52,6 +71,10 @@ export class Intake {
   take(value: unknown, key?: unknown): unknown {
     this.bytes += weighSlot(key) + weighSlot(value);
     if (!isReference(value)) return this.#check(value, key);
+    if (this.#isAdopted(value)) {
+      (this.#copies ??= new Map()).set(value, value);
+      return value;
+    }
     const owned = this.#owner?.findOwned(value);
     if (owned) return this.#check(owned, key);
     const opaque = this.#rules >= 3 ? findOpaqueValue(value, key) : undefined;
@@ -87,7 +110,9 @@ export class Intake {
   /** Fills all copies. The map grows during the traversal: recursion could overflow the stack. */
   finish(): void {
     if (!this.#copies) return;
-    for (const [original, copy] of this.#copies) this.#fill(original, copy);
+    for (const [original, copy] of this.#copies)
+      if (original === copy) this.#weigh(original);
+      else this.#fill(original, copy);
     // An owner has further binary data, and makes this check itself.
     if (this.#rules >= 2 && !this.#owner && haveOverlap(this.#copies.keys())) this.addFault(OVERLAP);
   }
@@ -96,6 +121,20 @@ export class Intake {
     const fault = describeNonData(value);
     if (fault !== undefined) this.refuse(fault, key);
     return value;
+  }
+
+  /** Counts the same bytes for an adopted object as {@link #fill} does for a copied one. */
+  #weigh(object: object): void {
+    const kind = getDataKind(object);
+    this.bytes += weighObject(kind === 'object' ? {} : object);
+    if (kind === 'object') for (const [key, value] of Object.entries(object)) this.take(value, key);
+    else if (kind === 'array' || kind === 'set')
+      for (const value of object as Iterable<unknown>) this.take(value);
+    else if (kind === 'map')
+      for (const [key, value] of object as Map<unknown, unknown>) {
+        this.take(key);
+        this.take(value, key);
+      }
   }
 
   #fill(original: object, copy: object): void {

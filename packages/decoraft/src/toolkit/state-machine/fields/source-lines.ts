@@ -5,36 +5,13 @@
  * a name of its own. So a frame of a stack has the same position in every build, and one map leads to its source.
  */
 import { stableHash } from '../../base/index.js';
-
-/** One file of the user, or one library. Old release files must keep working, so this is a format. */
-export interface ModuleCode {
-  /** Such as `src/note.machine.ts` or `zod`. */
-  readonly name: string;
-  /** The body of a function. */
-  readonly code: string;
-  /** Paths from the directory of the lock. */
-  readonly sources: readonly string[];
-  /**
-   * One entry for each line of the code, separated by white space:
-   *
-   * - `7` is line 7 of the current source, and `-` is a line without a source.
-   * - `2:7` first makes `sources[2]` the current source. At the start, that is `sources[0]`.
-   * - `7+8@30` is line 7 for the first 30 characters, and then line 8.
-   */
-  readonly lines: string;
-}
-
-/** A part of a line of code that comes from one line of a source. */
-interface LinePart {
-  /** The number of characters before the part. */
-  readonly start: number;
-  /** From the directory of the lock. */
-  readonly path: string;
-  /** Counts from 1. */
-  readonly line: number;
-}
-
-export type LineMap = Pick<ModuleCode, 'lines' | 'sources'>;
+import {
+  findSourceLine,
+  type LineMap,
+  type LinePart,
+  type ModuleCode,
+  parseLines,
+} from '../../protocol/index.js';
 
 /** The port to the sources on this computer. `origin` is the path or URL of the file that contains a script. */
 export interface LocalSources {
@@ -51,7 +28,6 @@ interface LoadedScript {
   parts?: readonly LinePart[][];
 }
 
-const PART = /(?:(\d+):)?(\d+)(?:@(\d+))?/g;
 const FRAME = /(decoraft-release-\d+-\w+):(\d+):(\d+)(\)?)/g;
 
 /** The scripts that have run, by name. A map is only kept once a stack has needed it. */
@@ -145,17 +121,5 @@ function findPlace(name: string, line: string, column: string): string | undefin
   if (!known) return undefined;
   known.parts ??= parseLines(known.map);
   // Stacks count from 1, and the head of the function takes the first line.
-  const part = known.parts[Number(line) - 2]?.findLast(({ start }) => start < Number(column));
-  return part && `${part.path}:${part.line}`;
-}
-
-function parseLines({ lines, sources }: LineMap): readonly LinePart[][] {
-  const entries = lines.trim().split(/\s+/);
-  let path = sources[0];
-  return entries.map((entry) =>
-    Array.from(entry.matchAll(PART), ([, source, line, start = '0']) => {
-      if (source !== undefined) path = sources[Number(source)];
-      return { start: Number(start), path: path!, line: Number(line) };
-    }),
-  );
+  return findSourceLine(known.parts, Number(line) - 2, Number(column) - 1);
 }

@@ -26,6 +26,7 @@ function cloneWithoutProxies<Value>(value: Value, options?: Parameters<typeof st
 }
 
 function removeProxies(value: unknown): unknown {
+  if (getContext().hasNoProxies) return value;
   const handler = isReference(value) && !isWithinUndoLog(getContext()) ? findHandler(value) : undefined;
   if (!handler) return copyGraph(value);
   handler.call.noteDeepRead([handler.source]);

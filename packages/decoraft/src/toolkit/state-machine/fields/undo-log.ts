@@ -11,8 +11,10 @@
  *   its changes back. The original is out of reach of `transfer()` and the like, whose effect nothing could undo.
  * - Each change is recorded before it is made, because a time limit may end the command at any statement.
  * - Anything else aborts the run, see {@link UndoLog.abort}.
+ * - A proved method needs fewer of these guards: see `proofs.ts`.
  */
 import { compareText } from '../../base/index.js';
+import type { MethodProof } from '../../protocol/index.js';
 import { isEvent } from '../api/event.js';
 import { getContext } from '../realm/context.js';
 import { getRules, isExact } from '../realm/realm.js';
@@ -36,6 +38,7 @@ import { findHandler, type Handler, type Recorder, unwrap } from './proxies/hand
 import { Proxies } from './proxies/proxies.js';
 import type { ProxyCache } from './proxies/proxy-cache.js';
 import { ACCESS, type Access, hashField, type ObjectId, type ReadTrace } from './read-trace.js';
+import { Scans } from './scans.js';
 import { digestWrites, getField, hashValue, REMOVED, type Write } from './value-digest.js';
 
 /** Ends an aborted run. Shared, because a stack trace costs more than most commands. */
@@ -50,6 +53,8 @@ export class UndoLog implements Recorder, Owner {
   /** Whether something could not be recorded. Then the command must run again. */
   isAborted = false;
   readonly observer: WriteObserver | undefined;
+  readonly proof: MethodProof | undefined;
+  readonly #scans: Scans | undefined;
   readonly #fields: Properties;
   readonly #names: readonly string[];
   readonly #values: readonly unknown[];
@@ -71,7 +76,9 @@ export class UndoLog implements Recorder, Owner {
   #hasChangedContent = false;
   #objectKeyCount = 0;
 
-  constructor(machine: NamedMachine, observer?: WriteObserver, cache?: ProxyCache) {
+  constructor(machine: NamedMachine, observer?: WriteObserver, cache?: ProxyCache, proof?: MethodProof) {
+    this.proof = proof;
+    this.#scans = proof?.scans && new Scans(proof.scans, this);
     this.#cache = cache;
     this.observer = observer;
     this.#machine = machine;
@@ -89,6 +96,18 @@ export class UndoLog implements Recorder, Owner {
 
   get writeCount(): number {
     return this.#writes.length;
+  }
+
+  /** `undefined` while a change is pending, because the stored objects then differ from what the command must see. */
+  get scans(): Scans | undefined {
+    if (!this.#scans || this.#intake.copyCount > 0) return undefined;
+    // Each date and each piece of binary data has one deferred step, and no scan receives those.
+    return this.#deferred.length === (this.#contents?.size ?? 0) ? this.#scans : undefined;
+  }
+
+  /** Lets the state keep these arguments in place of copies. See {@link Intake.adopt}. */
+  adopt(args: readonly unknown[]): void {
+    this.#intake.adopt(args);
   }
 
   /** Must precede the command. {@link prepare} and {@link commit} follow it, or else {@link rollBack}. */
@@ -247,9 +266,12 @@ export class UndoLog implements Recorder, Owner {
     const proxies = this.#proxies ?? this.#borrow();
     const handler = proxies.findPart(value, holder, key);
     if (handler?.callNumber === proxies.callNumber) return handler.proxy;
+    const scanned = this.#scans?.showScanned(value);
+    if (scanned) return scanned;
     if (handler) return this.#reach(handler, holder, key, id);
     const known = this.#others?.get(value);
     if (known) return known;
+    if (this.#intake.findCopy(value) === value) return value;
     const added = proxies.add(value);
     if (added) return this.#reach(added, holder, key, id);
     return this.#remember(value, this.#showOther(value, holder, key, id));
@@ -258,7 +280,8 @@ export class UndoLog implements Recorder, Owner {
   /** Converts a value of the command to the value that the state keeps. */
   store(value: unknown, key?: unknown): unknown {
     const stored = this.#intake.take(value, key);
-    if (isReference(value) && this.#intake.findCopy(value)) this.#remember(stored as object, value);
+    if (stored !== value && isReference(value) && this.#intake.findCopy(value))
+      this.#remember(stored as object, value);
     return stored;
   }
 
@@ -345,7 +368,7 @@ export class UndoLog implements Recorder, Owner {
     // Only the whole state shows whether it still holds that object.
     this.#contents?.forEach((copy) => copy.isDetached && this.abort());
     const fields = this.#fields;
-    const unusual = this.#isExact ? listUnusualFields(fields) : [];
+    const unusual = this.#isExact && !this.proof ? listUnusualFields(fields) : [];
     for (const key of unusual) this.#intake.addFault(describeUnusualField(key));
     if (unusual.length > 0) this.abort();
     const names = Object.keys(fields);

@@ -1,4 +1,4 @@
-import type { DeclaredErrors } from '../../protocol/index.js';
+import type { DeclaredErrors, MethodProof } from '../../protocol/index.js';
 import type { Running } from '../api/machine.js';
 import type { RegisteredMachine } from '../machines/registration.js';
 import type { OpenTables } from './open-tables.js';
@@ -20,11 +20,12 @@ export interface CommandMethod {
   readonly where: string;
   /** Whether the method fails with `NotFound` for an entity that does not exist. */
   readonly needsEntity?: boolean;
-  /** Decodes the arguments, for the report of a fault. */
+  /** Decodes the arguments. */
   readonly read?: ((args: Uint8Array) => readonly unknown[]) | undefined;
   /** The declared errors, if the release trims their data. */
   readonly errors?: DeclaredErrors | undefined;
   readonly observer: CommandObserver | undefined;
+  findProof?(self: RegisteredMachine): MethodProof | undefined;
   /**
    * Calls the method of `self`. May be called again for the same command.
    *

@@ -18,6 +18,7 @@ import {
   type DeclaredErrors,
   getShape,
   isUsualValue,
+  type MethodProof,
   type Operation,
   parseInput,
   prependContractHash,
@@ -26,6 +27,7 @@ import {
   type Shape,
 } from '../../protocol/index.js';
 import type { StateMachine, ValueCodec } from '../api/machine.js';
+import { findProof } from '../fields/proofs.js';
 import { ABORTED } from '../fields/undo-log.js';
 import type { Instances } from './instances.js';
 import type { CallTable, RegisteredMachine } from '../machines/registration.js';
@@ -249,6 +251,10 @@ export class BoundOperation implements CommandMethod, CallTarget {
     const result = this.#dropIfVoid(callMethod(self.instance, this.#method, this.#removeKey(decoded)));
     if (typeof result !== 'object') return this.#codec.encode(result);
     return readUserValue(() => this.#codec.encode(this.trim(result)));
+  }
+
+  findProof({ instance }: RegisteredMachine): MethodProof | undefined {
+    return findProof(instance, this.own.name);
   }
 
   /** Like {@link run}, but returns the result itself, which may be a part of the state. */

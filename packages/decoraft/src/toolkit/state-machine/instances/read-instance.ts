@@ -20,6 +20,11 @@ type ResultUnwrapper = Pick<ReadOnlyRun, 'unwrapResult'>;
 
 const WITHOUT_VIEWS: ResultUnwrapper = { unwrapResult: (result) => result };
 
+interface ReadOptions extends Pick<ReadOnlyOptions, 'cache' | 'isUnlogged'> {
+  /** Whether the code is a proved query, and no command is changing the instance. */
+  readonly isProved?: boolean;
+}
+
 /**
  * Calls `read` with a view of the instance, perhaps several times. Needs a context of its own. Throws like `runReadOnly`.
  *
@@ -30,11 +35,16 @@ export function readInstance<Result>(
   where: string,
   observer: InstanceObserver | undefined,
   read: InstanceReader<Result>,
-  { cache, isUnlogged }: Pick<ReadOnlyOptions, 'cache' | 'isUnlogged'> = {},
+  { cache, isProved, isUnlogged }: ReadOptions = {},
 ): Result {
   const { instance, isTransactional } = machine;
   // A machine without rollback only runs Decoraft's own code, which is trusted not to write. It needs no views.
   if (!isTransactional) return read(instance, WITHOUT_VIEWS);
+  // A live query finds its inputs through the views.
+  if (isProved && !observer) {
+    getContext().hasNoProxies = true;
+    return read(instance, WITHOUT_VIEWS);
+  }
   return runReadOnly({ where, observer: observer?.objects, cache, isUnlogged, machine }, (run) => {
     const view = new InstanceView(instance, run, observer);
     getContext().reader = view;

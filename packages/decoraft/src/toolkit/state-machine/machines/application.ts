@@ -9,11 +9,11 @@ import {
   type ClassCode,
   type ClassDescription,
   type Code,
+  type ModuleCode,
   parseStored,
   type ReleaseManifest,
 } from '../../protocol/index.js';
 import { loadProgram } from '../modules/load.js';
-import type { ModuleCode } from '../fields/source-lines.js';
 import { type BundledClass, defineOperations, type MachineFacts, type Release } from './definition.js';
 
 /** Returns a text of `protocol/release-format.ts`. The engine only creates the string at the first call. */
@@ -119,17 +119,20 @@ export class Application {
     const externals = manifest.externals.map(
       (specifier) => [specifier, this.#options.externals[specifier] ?? stored.require(specifier)] as const,
     );
+    const descriptions = Object.entries(manifest.descriptions).map(
+      ([key, hash]) => [key, parseStored(stored.readPart(hash)).head as ClassDescription] as const,
+    );
     const types = loadProgram({
       rules: manifest.rules ?? 1,
       release: manifest.number,
       modules: manifest.modules.map((hash) => parseModule(stored.readPart(hash))),
       classes: manifest.classes,
+      proofs: descriptions.map(([, { proofs }]) => proofs),
       externals: Object.fromEntries(externals),
       origin: this.#origin,
     });
     const classes = new Map<string, BundledClass>();
-    for (const [at, [key, hash]] of Object.entries(manifest.descriptions).entries()) {
-      const { code, table, ...facts } = parseStored(stored.readPart(hash)).head as ClassDescription;
+    for (const [at, [key, { code, proofs: _proofs, table, ...facts }]] of descriptions.entries()) {
       const type = defineOperations(types[at]!, table, {
         ...facts,
         code: this.#toCode(code, manifest),

@@ -1,16 +1,23 @@
 import { callGuard, DecoraftError } from '../../base/index.js';
-import { RULES_VERSION } from '../../protocol/index.js';
+import {
+  type ClassDescription,
+  type MethodProof,
+  type ModuleCode,
+  RULES_VERSION,
+} from '../../protocol/index.js';
 import type { StateMachine } from '../api/machine.js';
 import { runProbed } from '../realm/probes.js';
 import { setRealm } from '../realm/realm.js';
 import { NativeTemporal } from '../realm/temporal.js';
-import { type ModuleCode, runModule } from '../fields/source-lines.js';
-import { freezeAll, isMachineClass } from './contents.js';
+import { setProofs } from '../fields/proofs.js';
+import { runModule } from '../fields/source-lines.js';
+import { freezeAll, isData, isMachineClass, readContents } from './contents.js';
 import { FirstEvaluation } from './first-evaluation.js';
 import { readAttachments } from './machine-classes.js';
 import { ModuleApi } from './module-api.js';
 import { Program } from './program.js';
 import { createModuleValues } from './require.js';
+import type { Variable } from './variables.js';
 
 /** The code of one release. Old release files must keep working, so this is a format. */
 export interface ReleasedProgram {
@@ -21,6 +28,8 @@ export interface ReleasedProgram {
   /** In the order of their evaluation. */
   readonly modules: readonly ModuleCode[];
   readonly classes: readonly (readonly [module: string, variable: string])[];
+  /** In the order of {@link classes}. */
+  readonly proofs?: readonly ClassDescription['proofs'][];
   /** The exports of the modules that the release does not contain, by their specifiers. */
   readonly externals: Readonly<Record<string, unknown>>;
   /** The path or URL of a file in the project. */
@@ -69,7 +78,17 @@ export function openProgram(released: ReleasedProgram) {
   const classes = released.classes.map(
     ([module, name]) => program.getVariable(module, name).value as ReleasedClass,
   );
+  for (const [at, proofs = {}] of released.proofs?.entries() ?? []) {
+    const readsOnlyData = ([, { constants = [] }]: readonly [string, MethodProof]): boolean =>
+      constants.every(([module, name]) => holdsOnlyData(program.getVariable(module, name), evaluation));
+    setProofs(classes[at]!, Object.entries(proofs).filter(readsOnlyData));
+  }
   return { classes, evaluation, program };
+}
+
+/** A function within a value could do anything to a stored object. Any call could add one to a kept value. */
+function holdsOnlyData(variable: Variable, { values }: FirstEvaluation): boolean {
+  return variable.lifetime !== 'kept' && readContents([values.get(variable)]).parts.every(isData);
 }
 
 function evaluate(released: ReleasedProgram, evaluation: FirstEvaluation) {

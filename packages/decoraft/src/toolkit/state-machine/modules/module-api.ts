@@ -1,9 +1,8 @@
 /** The object `$$module` in released code. Release files are never rewritten, so its members are a format. */
 import { isObject } from '../../base/index.js';
-import { isPlainObject } from '../../protocol/index.js';
+import { isPlainObject, type ModuleCode } from '../../protocol/index.js';
 import { mayDraw, watchDraws } from '../realm/draws.js';
 import type { Globals } from '../realm/globals.js';
-import type { ModuleCode } from '../fields/source-lines.js';
 import { isMachineClass, isPrimitive } from './contents.js';
 import { forwardMethod, forwardProperty } from './machine-classes.js';
 import type { Program } from './program.js';

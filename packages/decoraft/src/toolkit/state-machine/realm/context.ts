@@ -43,6 +43,8 @@ export class CallContext implements ForbiddenScope {
 
   /** Takes the place of `structuredClone`, if the code may have proxies of the state. */
   clone: typeof structuredClone | undefined;
+  /** Set for a proved query, which has the stored objects themselves. */
+  hasNoProxies = false;
   /** The undo log whose proxies a command has. */
   log: { abort(): never } | undefined;
 

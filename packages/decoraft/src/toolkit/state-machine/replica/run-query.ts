@@ -303,6 +303,7 @@ export class QueryRunner {
     const read = (): Uint8Array =>
       readInstance(machine, bound.where, live.observe(machine), call, {
         cache: nesting.proxies,
+        isProved: bound.findProof(machine) !== undefined,
         isUnlogged: true,
       });
     try {

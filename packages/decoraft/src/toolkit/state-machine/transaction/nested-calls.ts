@@ -501,13 +501,21 @@ export class NestedCalls implements EntityCaller, PartRunner, RuleRunner {
     const query: InstanceReader<unknown> = (self, run) =>
       this.runMethod(() => copyValue(this.#group.codec, bound.trim(run.unwrapResult(invoke(self)))));
     const context = this.#createContext(machine, getSources(), where);
-    return this.#enter({ kind: 'query', machine }, context, () => this.#read(machine, where, query));
+    const isProved = bound.findProof(machine) !== undefined && !this.#findChange(machine, machine.key);
+    return this.#enter({ kind: 'query', machine }, context, () =>
+      this.#read(machine, where, query, isProved),
+    );
   }
 
-  #read<Result>(machine: RegisteredMachine, where: string, read: InstanceReader<Result>): Result {
+  #read<Result>(
+    machine: RegisteredMachine,
+    where: string,
+    read: InstanceReader<Result>,
+    isProved = false,
+  ): Result {
     const { live, proxies } = this.#group;
     const { command, isLogged } = this.#root;
-    const options = { cache: command ? undefined : proxies, isUnlogged: !isLogged };
+    const options = { cache: command ? undefined : proxies, isProved, isUnlogged: !isLogged };
     return readInstance(machine, where, live.observe(machine), read, options);
   }
 

@@ -48,7 +48,7 @@
  * uses these stages to rehearse a command, to see whether it adds data.
  */
 import { rethrowFault } from '../../base/index.js';
-import { EntityMissing } from '../../protocol/index.js';
+import { EntityMissing, hasPositionalArguments } from '../../protocol/index.js';
 import { reportBug } from '../fields/bugs.js';
 import { createRefusal } from '../fields/intake.js';
 import type { WriteObserver } from '../fields/object-graph.js';
@@ -228,7 +228,7 @@ function runMethod(command: Command, context: CallContext): Failure | undefined 
   context.command = first;
   context.tables = first.tables;
   try {
-    command.result = operation.run(machine, args, command.takeDecodedArguments());
+    command.result = operation.run(machine, args, decodeArguments(command));
     return undefined;
   } catch (thrown) {
     return { thrown: explainFrozenRow(command, thrown) };
@@ -236,6 +236,18 @@ function runMethod(command: Command, context: CallContext): Failure | undefined 
     // The getters of errors and of stored objects run later, and must not add to the changes.
     context.endMethod(command.time);
   }
+}
+
+/** Returns the arguments of a run, unless the method can decode them itself. */
+function decodeArguments(command: Command): readonly unknown[] | undefined {
+  const { args, first, operation } = command;
+  const { log } = first.fields;
+  const taken = command.takeDecodedArguments();
+  // MessagePack may yield views of the entry, and objects that the state must refuse.
+  if (!log?.proof?.onlyStoresArguments || !hasPositionalArguments(args)) return taken;
+  const decoded = taken ?? operation.read!(args);
+  log.adopt(decoded);
+  return decoded;
 }
 
 function checkResult({ message, method, result, semantics }: Command, failure: Failure | undefined): void {

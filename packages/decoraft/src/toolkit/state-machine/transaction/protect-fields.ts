@@ -3,6 +3,7 @@
  * from just before that command. Both methods give the same state.
  */
 import { rethrowFault } from '../../base/index.js';
+import type { MethodProof } from '../../protocol/index.js';
 import type { Digest } from '../fields/digest.js';
 import { adoptState } from '../fields/machine-state.js';
 import { Checkpoint, type WriteObserver } from '../fields/object-graph.js';
@@ -54,12 +55,18 @@ export const UNPROTECTED: ProtectedFields = {
 export class LoggedFields implements ProtectedFields {
   readonly log: UndoLog;
 
-  constructor(machine: RegisteredMachine, observers: ChangeObservers, cache?: ProxyCache) {
+  constructor(
+    machine: RegisteredMachine,
+    observers: ChangeObservers,
+    cache?: ProxyCache,
+    proof?: MethodProof,
+  ) {
     const { meter, rehearsal, views, writes } = observers;
     this.log = new UndoLog(
       machine,
       combineObservers(combineObservers(writes, views), meter?.observer ?? rehearsal),
       cache,
+      proof,
     );
     if (writes) writes.isComplete = true;
   }

@@ -37,12 +37,17 @@ export function addInstance(
   stored: StoredEntity | undefined,
   observers: ChangeObservers,
 ): InstanceChange {
-  const Fields = command.hasLogs ? LoggedFields : CheckpointedFields;
   const change = command.add(call);
   // `sessionEnded()` may release whatever the command creates, also without a stored session.
   if (call.machine.instance.sessionEnded && command.isInBriefSession) command.needsLease = true;
   change.record = stored && openRecord(change, stored);
-  change.fields = new Fields(call.machine, observers, command.group.proxies);
+  const { machine, operation } = call;
+  const { proxies } = command.group;
+  // Only the first instance is sure to run no further command, whose proof would differ.
+  const proof = change.isNested ? undefined : operation.findProof?.(machine);
+  change.fields = command.hasLogs
+    ? new LoggedFields(machine, observers, proxies, proof)
+    : new CheckpointedFields(machine, observers, proxies);
   return change;
 }
 

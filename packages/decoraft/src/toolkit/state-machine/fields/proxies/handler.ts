@@ -24,6 +24,7 @@ export interface Call {
 /** The members of `UndoLog` that handlers use. That class documents them. */
 export interface Recorder extends Call {
   readonly writeCount: number;
+  readonly scans: ElementScans | undefined;
   store(value: unknown, key?: unknown): unknown;
   beforeWrite(source: object, key: unknown): void;
   noteWrite(holder: Handler, key: unknown, value: unknown): void;
@@ -35,6 +36,12 @@ export interface Recorder extends Call {
   numberKey(): number;
   abort(): never;
   refuse(what: string, key?: unknown): never;
+}
+
+/** The members of `Scans` that the handler of an array uses. */
+export interface ElementScans {
+  findProperties(callback: Function, array: readonly unknown[]): readonly string[] | undefined;
+  admit(element: unknown, holder: Handler, at: number, properties: readonly string[]): boolean;
 }
 
 /** The members of `Proxies` that its handlers use. */
