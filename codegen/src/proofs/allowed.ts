@@ -18,9 +18,7 @@ const PLAIN_SYNTAX = toSet(`ArrayBindingPattern ArrayLiteralExpression BigIntLit
   VariableDeclarationList VariableStatement VoidExpression WhileStatement`);
 
 /** The array methods that pass each element to a callback, which may be a scan: see `scans.ts`. */
-export const VISITING_METHODS = toSet(
-  'every filter find findIndex findLast findLastIndex flatMap forEach map some',
-);
+export const VISITING_METHODS = toSet('every filter find findIndex flatMap forEach map some');
 
 /** The methods that change nothing, and return a primitive or a new object. */
 export const COPYING_METHODS = toSet(
@@ -31,7 +29,7 @@ export const COPYING_METHODS = toSet(
 export const READING_METHODS = new Set([
   ...VISITING_METHODS,
   ...COPYING_METHODS,
-  ...toSet(`at entries get has includes indexOf join keys lastIndexOf reduce reduceRight subarray values
+  ...toSet(`findLast findLastIndex at entries get has includes indexOf join keys lastIndexOf reduce reduceRight subarray values
     difference intersection isDisjointFrom isSubsetOf isSupersetOf symmetricDifference union drop next take
     charAt charCodeAt codePointAt endsWith exec localeCompare match matchAll normalize padEnd padStart repeat replace
     replaceAll search startsWith substring test toFixed toLowerCase toString toUpperCase trim trimEnd trimStart
@@ -50,7 +48,9 @@ export const WRITING_METHODS = new Set([
 
 /** The position of the callback, by the name of a method or a built-in function. */
 export const CALLBACK_POSITIONS: ReadonlyMap<string, number> = new Map([
-  ...[...VISITING_METHODS, ...toSet('reduce reduceRight sort toSorted')].map((name) => [name, 0] as const),
+  ...[...VISITING_METHODS, ...toSet('findLast findLastIndex reduce reduceRight sort toSorted')].map(
+    (name) => [name, 0] as const,
+  ),
   ...Array.from(
     toSet('Array.from JSON.parse JSON.stringify Map.groupBy Object.groupBy'),
     (name) => [name, 1] as const,

@@ -34,7 +34,7 @@ import {
   type WriteObserver,
 } from './object-graph.js';
 import { ArrayHandler } from './proxies/arrays.js';
-import { findHandler, type Handler, type Recorder, unwrap } from './proxies/handler.js';
+import { type ElementScan, findHandler, type Handler, type Recorder, unwrap } from './proxies/handler.js';
 import { Proxies } from './proxies/proxies.js';
 import type { ProxyCache } from './proxies/proxy-cache.js';
 import { ACCESS, type Access, hashField, type ObjectId, type ReadTrace } from './read-trace.js';
@@ -98,11 +98,11 @@ export class UndoLog implements Recorder, Owner {
     return this.#writes.length;
   }
 
-  /** `undefined` while a change is pending, because the stored objects then differ from what the command must see. */
-  get scans(): Scans | undefined {
-    if (!this.#scans || this.#intake.copyCount > 0) return undefined;
+  /** Returns `undefined` while a change is pending, because the stored objects then differ from their proxies. */
+  openScan(holder: Handler<unknown[]>, callback: Function): ElementScan | undefined {
     // Each date and each piece of binary data has one deferred step, and no scan receives those.
-    return this.#deferred.length === (this.#contents?.size ?? 0) ? this.#scans : undefined;
+    const isPending = this.#intake.copyCount > 0 || this.#deferred.length > (this.#contents?.size ?? 0);
+    return isPending ? undefined : this.#scans?.open(holder, callback);
   }
 
   /** Lets the state keep these arguments in place of copies. See {@link Intake.adopt}. */
@@ -180,6 +180,7 @@ export class UndoLog implements Recorder, Owner {
   }
 
   beforeWrite(target: object, key: unknown): void {
+    this.#scans?.beforeWrite(target);
     this.observer?.write(target, key);
   }
 
@@ -380,7 +381,7 @@ export class UndoLog implements Recorder, Owner {
       if (isKnown && value === before) continue;
       if (!isKnown && isInherited(this.#machine.instance, name))
         this.#intake.refuse('a field that hides a method', name);
-      if (isKnown && this.unwrap(value) === before) this.#setField(name, before);
+      if (isKnown && this.#standsFor(value, before)) this.#setField(name, before);
       else if (!isEvent(value)) this.#setField(name, this.store(value, name));
     }
     this.#noteFieldWrites(names);
@@ -389,6 +390,12 @@ export class UndoLog implements Recorder, Owner {
     // Only the whole state shows whether it still holds both views, or that date.
     if (this.#isExact && this.#mayLoseContent()) this.abort();
     this.#machine.footprint?.grow(this.#intake.bytes);
+  }
+
+  #standsFor(value: unknown, stored: unknown): boolean {
+    // A lookup is faster than the trap through which `unwrap` asks a proxy.
+    const handler = this.#proxies?.find(stored as object);
+    return (handler !== undefined && handler.proxy === value) || this.unwrap(value) === stored;
   }
 
   /** Returns the objects of the fields that the command sees without a proxy, and can change. */

@@ -112,6 +112,8 @@ export class BoundOperation implements CommandMethod, CallTarget {
   readonly #input: Input | undefined;
   /** The type of the result; `undefined` if the release keeps undeclared properties. */
   readonly #resultShape: Shape | undefined;
+  /** The class of the latest call, and its proof of the method. */
+  #proved: { readonly type: Function; readonly proof: MethodProof | undefined } | undefined;
 
   constructor({
     calls,
@@ -254,7 +256,9 @@ export class BoundOperation implements CommandMethod, CallTarget {
   }
 
   findProof({ instance }: RegisteredMachine): MethodProof | undefined {
-    return findProof(instance, this.own.name);
+    if (instance.constructor !== this.#proved?.type)
+      this.#proved = { type: instance.constructor, proof: findProof(instance, this.own.name) };
+    return this.#proved.proof;
   }
 
   /** Like {@link run}, but returns the result itself, which may be a part of the state. */

@@ -75,10 +75,9 @@ export class ArrayHandler extends ObjectHandler<unknown[]> {
    */
   visit(name: string, callback: unknown, receiver: unknown, accepted?: unknown[]): unknown {
     if (typeof callback !== 'function') return callNative(name, [], [callback]);
-    const scans = this.call.log?.scans;
-    const scanned = scans?.findProperties(callback, this.source);
+    const scan = name.startsWith('findLast') ? undefined : this.call.log?.openScan(this, callback);
     const visitOne = (item: unknown, at: number): unknown => {
-      const isScanned = scanned !== undefined && scans!.admit(item, this, at, scanned);
+      const isScanned = scan?.admit(item, at);
       const shown = isScanned ? item : this.show(item, at);
       const result: unknown = callback.call(receiver, shown, at, this.proxy);
       if (accepted && result) accepted.push(isScanned ? this.show(item, at) : shown);

@@ -24,7 +24,7 @@ export interface Call {
 /** The members of `UndoLog` that handlers use. That class documents them. */
 export interface Recorder extends Call {
   readonly writeCount: number;
-  readonly scans: ElementScans | undefined;
+  openScan(holder: Handler<unknown[]>, callback: Function): ElementScan | undefined;
   store(value: unknown, key?: unknown): unknown;
   beforeWrite(source: object, key: unknown): void;
   noteWrite(holder: Handler, key: unknown, value: unknown): void;
@@ -38,10 +38,10 @@ export interface Recorder extends Call {
   refuse(what: string, key?: unknown): never;
 }
 
-/** The members of `Scans` that the handler of an array uses. */
-export interface ElementScans {
-  findProperties(callback: Function, array: readonly unknown[]): readonly string[] | undefined;
-  admit(element: unknown, holder: Handler, at: number, properties: readonly string[]): boolean;
+/** One pass of a callback that needs no proxies: see `scans.ts`. */
+export interface ElementScan {
+  /** Traces the reads of the callback, and returns true, if it may receive the stored element. */
+  admit(element: unknown, at: number): boolean;
 }
 
 /** The members of `Proxies` that its handlers use. */
