@@ -30,6 +30,7 @@ import { PLACEMENT } from './list/placement.js';
 import { READS } from './list/reads.js';
 import { ROLLBACKS } from './list/rollbacks.js';
 import { SECRETS } from './list/secrets.js';
+import { PROOFS } from './list/proofs.js';
 import { VERIFICATION } from './list/verification.js';
 import { SEMANTICS } from './list/semantics.js';
 import { PLAIN_SERVERS } from './list/plain-servers.js';
@@ -75,6 +76,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...SEMANTICS,
   ...COMPATIBILITY,
   ...VERIFICATION,
+  ...PROOFS,
   ...COLLECTIONS,
   ...MEMBERS,
   ...ENDINGS,
