@@ -64,7 +64,7 @@ export const PROOFS: readonly Mutation[] = [
     'changed.every((node) => isUnassignedField(facts, node))',
     'true',
   ),
-  random(
+  scripted(
     'a scan may change its elements',
     'codegen/src/proofs/scans.ts',
     'callbacks.some((callback) => withChanges.has(callback))',
@@ -96,5 +96,6 @@ export const PROOFS: readonly Mutation[] = [
     find: 'this.#log.traceRead(this.holder, ACCESS.value, at, value);',
     replace: '',
     test: `${TESTS}/guards.test.ts`,
+    title: 'damaged leader',
   },
 ];

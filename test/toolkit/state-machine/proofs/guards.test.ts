@@ -26,9 +26,9 @@ async function start(): Promise<void> {
 const getFields = (id: string) => getRawInstance(cluster.node(id).replica, 'board', undefined) as Board;
 const show = (id: string) => queryReplica(cluster.node(id).replica, 'board', undefined, 'show');
 
-/** Returns the number of cards that have received a proxy on the leader. */
+/** Returns the number of cards that have received a proxy, on all nodes. */
 async function countProxiedCards(work: () => Promise<unknown>): Promise<number> {
-  const cards = new Set<object>(getFields('a').cards);
+  const cards = new Set<object>([...cluster.nodes.keys()].flatMap((id) => getFields(id).cards));
   let count = 0;
   const construct = (type: ProxyConstructor, [target, handler]: [object, object]) => {
     count += Number(cards.has(target));

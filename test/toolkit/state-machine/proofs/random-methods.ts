@@ -63,10 +63,11 @@ const GRAMMAR: Readonly<Record<string, readonly string[]>> = {
     '[...<list>].sort((a, b) => b.id - a.id)',
     '<list>.map((each) => <item>)',
     'Object.values(this.record)',
-    '(<number> > 2 ? [] : <list>)',
+    '(n > 7 ? [] : this.list)',
+    '(<number> > 2 ? <list> : [])',
     '(<list> || [])',
     'same(<list>)',
-    'this.filter(<list>)',
+    'this.filter(this.list)',
   ],
   map: [
     'this.byId',
@@ -111,6 +112,7 @@ const GRAMMAR: Readonly<Record<string, readonly string[]>> = {
   write: [
     '<item>.n = <number>;',
     '<item>.n++;',
+    '--this.item.n;',
     'x.id += 1;',
     '<item>.tags.push("more");',
     '<item>.tags = <item>.tags;',
@@ -128,6 +130,8 @@ const GRAMMAR: Readonly<Record<string, readonly string[]>> = {
     '<map>.set(<number>, <item>);',
     'm.delete(<number>);',
     'touch(<item>);',
+    'touch(this.item);',
+    'this.list.sort((a, b) => a.n - b.n);',
     'this.bump();',
     'this.list.some((each) => { x.tags = []; return each.tags === x.tags; });',
     'this.list.find((each) => { this.bump(); return each.n > 3; });',
@@ -209,23 +213,26 @@ const FIXED: readonly Method[] = [
   { kind: 'cmd', name: 'rest', body: 'this.count += 1;' },
 ];
 
-/** The kinds of statements that a method draws from. Most have few writes, because one hides the others. */
-const MIXES = {
-  qry: [['read'], ['read', 'read', 'read', 'write'], ['read', 'read', 'read', 'read', 'store', 'trick']],
-  cmd: [
-    ['read', 'store'],
-    ['store'],
-    ['read', 'store', 'write'],
-    ['read', 'store', 'store', 'write', 'trick'],
-  ],
-};
+/** The kinds of statements that a command draws from. */
+const MIXES = [
+  ['read', 'store'],
+  ['store'],
+  ['read', 'store', 'write'],
+  ['read', 'store', 'store', 'write', 'trick'],
+];
 
+/** Each way to write, and a write through each way to reach an object. */
+const WRITES = [
+  ...['write', 'store', 'trick'].flatMap((name) => GRAMMAR[name]!),
+  ...GRAMMAR['list']!.flatMap((list) => [`(${list}).pop();`, `{ const own = ${list}; own.reverse(); }`]),
+  ...GRAMMAR['item']!.map((item) => `(${item}).n = 9;`),
+];
+
+/** Returns `count` commands, `count` queries that only read, and a query for each of {@link WRITES}. */
 export function writeMethods(random: Random, count: number): readonly Method[] {
   const pick = <Choice>(choices: readonly Choice[]): Choice =>
     choices[Math.floor(random() * choices.length)]!;
-  const methods = Array.from({ length: count }, (_, at): Method => {
-    const kind = at % 2 === 0 ? 'cmd' : 'qry';
-    const mix = pick(MIXES[kind]);
+  const write = (kind: Method['kind'], mix: readonly string[], template: string) => {
     const expand = (text: string, depth: number): string =>
       text.replaceAll(/<(\w+)>/g, (_, name: string) => {
         const choices = GRAMMAR[name === 'statement' ? pick(mix) : name]!;
@@ -233,8 +240,15 @@ export function writeMethods(random: Random, count: number): readonly Method[] {
       });
     const start = `const out = []; let rounds = 0, total = 0, x = ${pick(['this.item', '{ ...this.item }', 'item'])};
       let l = ${pick(['this.list', '[...this.list]', '[...items]'])}, m = ${pick(['this.byId', 'new Map()'])};`;
-    const statements = expand('<statement>\n'.repeat(pick([1, 2, 3, 5])), 0);
-    return { kind, name: `${kind}${at}`, body: `${start}\n${statements}return out;` };
-  });
-  return [...FIXED, ...methods];
+    return { kind, body: `${start}\n${expand(template, 0)}\nreturn out;` };
+  };
+  const statements = (): string => '<statement>\n'.repeat(pick([1, 2, 3, 5]));
+  const methods = [
+    ...Array.from({ length: count }, () => write('cmd', pick(MIXES), statements())),
+    ...Array.from({ length: count }, () => write('qry', ['read'], statements())),
+    // A second write would hide a mistake of the proof.
+    ...WRITES.map((text) => write('qry', ['read'], pick([text, `<statement>\n${text}`]))),
+  ];
+  const shuffled = methods.map((method) => ({ method, rank: random() })).toSorted((a, b) => a.rank - b.rank);
+  return [...FIXED, ...shuffled.map(({ method }, at) => ({ ...method, name: `${method.kind}${at}` }))];
 }
