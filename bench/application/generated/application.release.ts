@@ -3,34 +3,34 @@
 import * as external0 from 'decoraft';
 import * as external1 from 'decoraft/generated/server';
 import { Application } from 'decoraft/generated/server';
-import { read as release3_07f4732e4b51 } from '../releases/0003-07f4732e4b51.release.js';
-import { read as part_f87d8da317d6 } from '../releases/parts/brand-class.f87d8da317d6.release.js';
-import { read as part_53d77c5564e2 } from '../releases/parts/category-class.53d77c5564e2.release.js';
+import { read as release4_2d7e852f5a83 } from '../releases/0004-2d7e852f5a83.release.js';
+import { read as part_a81de7290c6a } from '../releases/parts/brand-class.a81de7290c6a.release.js';
+import { read as part_2ad07103f191 } from '../releases/parts/category-class.2ad07103f191.release.js';
 import { read as part_c05d5174a4fd } from '../releases/parts/category-machine-ts.c05d5174a4fd.release.js';
-import { read as part_16ec7929d1de } from '../releases/parts/listing-class.16ec7929d1de.release.js';
+import { read as part_c8e061710726 } from '../releases/parts/listing-class.c8e061710726.release.js';
 import { read as part_e710cf412e2c } from '../releases/parts/market-machine-ts.e710cf412e2c.release.js';
-import { read as part_fac852fb7188 } from '../releases/parts/member-class.fac852fb7188.release.js';
-import { read as part_667acd29f9ff } from '../releases/parts/outlet-class.667acd29f9ff.release.js';
-import { read as part_b24e9b83925c } from '../releases/parts/wish-list-class.b24e9b83925c.release.js';
+import { read as part_4999a3ea45ba } from '../releases/parts/member-class.4999a3ea45ba.release.js';
+import { read as part_c9d68a129169 } from '../releases/parts/outlet-class.c9d68a129169.release.js';
+import { read as part_5c9a8190addf } from '../releases/parts/wish-list-class.5c9a8190addf.release.js';
 
 export const application: Application = new Application({
   name: 'decoraft-application-peers',
-  id: '07f4732e4b51',
-  number: 3,
+  id: '2d7e852f5a83',
+  number: 4,
   externals: {
     'decoraft': external0,
     'decoraft/generated/server': external1,
   },
   manifests: [
-    release3_07f4732e4b51,
+    release4_2d7e852f5a83,
   ],
   parts: {
-    'f87d8da317d6': part_f87d8da317d6,
-    '53d77c5564e2': part_53d77c5564e2,
-    '16ec7929d1de': part_16ec7929d1de,
-    'fac852fb7188': part_fac852fb7188,
-    '667acd29f9ff': part_667acd29f9ff,
-    'b24e9b83925c': part_b24e9b83925c,
+    'a81de7290c6a': part_a81de7290c6a,
+    '2ad07103f191': part_2ad07103f191,
+    'c8e061710726': part_c8e061710726,
+    '4999a3ea45ba': part_4999a3ea45ba,
+    'c9d68a129169': part_c9d68a129169,
+    '5c9a8190addf': part_5c9a8190addf,
     'e710cf412e2c': part_e710cf412e2c,
     'c05d5174a4fd': part_c05d5174a4fd,
   },

@@ -3,23 +3,23 @@
 import * as external0 from 'decoraft';
 import * as external1 from 'decoraft/generated/server';
 import { Application } from 'decoraft/generated/server';
-import { read as release1_5f39caaa6c4e } from '../releases/0001-5f39caaa6c4e.release.js';
-import { read as part_9f766623b9cf } from '../releases/parts/account-class.9f766623b9cf.release.js';
+import { read as release2_536089e236b9 } from '../releases/0002-536089e236b9.release.js';
+import { read as part_87c766bd75ce } from '../releases/parts/account-class.87c766bd75ce.release.js';
 import { read as part_d33dddde2b83 } from '../releases/parts/account-machine-ts.d33dddde2b83.release.js';
 
 export const application: Application = new Application({
   name: 'decoraft-code-path',
-  id: '5f39caaa6c4e',
-  number: 1,
+  id: '536089e236b9',
+  number: 2,
   externals: {
     'decoraft': external0,
     'decoraft/generated/server': external1,
   },
   manifests: [
-    release1_5f39caaa6c4e,
+    release2_536089e236b9,
   ],
   parts: {
-    '9f766623b9cf': part_9f766623b9cf,
+    '87c766bd75ce': part_87c766bd75ce,
     'd33dddde2b83': part_d33dddde2b83,
   },
 });

@@ -3,27 +3,27 @@
 import * as external0 from 'decoraft';
 import * as external1 from 'decoraft/generated/server';
 import { Application } from 'decoraft/generated/server';
-import { read as release3_d5b30c8fa03f } from '../releases/0003-d5b30c8fa03f.release.js';
-import { read as part_f6474b9e74a3 } from '../releases/parts/hoard-class.f6474b9e74a3.release.js';
-import { read as part_9c024768d329 } from '../releases/parts/pile-class.9c024768d329.release.js';
-import { read as part_982eff200ef2 } from '../releases/parts/profiles-class.982eff200ef2.release.js';
+import { read as release4_58e08ba10fb2 } from '../releases/0004-58e08ba10fb2.release.js';
+import { read as part_b63c9827fafb } from '../releases/parts/hoard-class.b63c9827fafb.release.js';
+import { read as part_88edec021049 } from '../releases/parts/pile-class.88edec021049.release.js';
+import { read as part_87c93206bb8d } from '../releases/parts/profiles-class.87c93206bb8d.release.js';
 import { read as part_08774929fabf } from '../releases/parts/targets-machine-ts.08774929fabf.release.js';
 
 export const application: Application = new Application({
   name: 'decoraft-hostile',
-  id: 'd5b30c8fa03f',
-  number: 3,
+  id: '58e08ba10fb2',
+  number: 4,
   externals: {
     'decoraft': external0,
     'decoraft/generated/server': external1,
   },
   manifests: [
-    release3_d5b30c8fa03f,
+    release4_58e08ba10fb2,
   ],
   parts: {
-    'f6474b9e74a3': part_f6474b9e74a3,
-    '9c024768d329': part_9c024768d329,
-    '982eff200ef2': part_982eff200ef2,
+    'b63c9827fafb': part_b63c9827fafb,
+    '88edec021049': part_88edec021049,
+    '87c93206bb8d': part_87c93206bb8d,
     '08774929fabf': part_08774929fabf,
   },
 });

@@ -3,27 +3,27 @@
 import * as external0 from 'decoraft';
 import * as external1 from 'decoraft/generated/server';
 import { Application } from 'decoraft/generated/server';
-import { read as release3_3d54e58afa39 } from '../releases/0003-3d54e58afa39.release.js';
-import { read as part_6289605c3a32 } from '../releases/parts/chore-class.6289605c3a32.release.js';
+import { read as release4_beb037e6c810 } from '../releases/0004-beb037e6c810.release.js';
+import { read as part_fcbc43dd8e1b } from '../releases/parts/chore-class.fcbc43dd8e1b.release.js';
 import { read as part_38fe6ff93f34 } from '../releases/parts/chores-machine-ts.38fe6ff93f34.release.js';
-import { read as part_0151ad464fc3 } from '../releases/parts/squad-class.0151ad464fc3.release.js';
-import { read as part_22922928986f } from '../releases/parts/teammate-class.22922928986f.release.js';
+import { read as part_55c59bddf1d3 } from '../releases/parts/squad-class.55c59bddf1d3.release.js';
+import { read as part_90c37d21b239 } from '../releases/parts/teammate-class.90c37d21b239.release.js';
 
 export const application: Application = new Application({
   name: 'decoraft-online',
-  id: '3d54e58afa39',
-  number: 3,
+  id: 'beb037e6c810',
+  number: 4,
   externals: {
     'decoraft': external0,
     'decoraft/generated/server': external1,
   },
   manifests: [
-    release3_3d54e58afa39,
+    release4_beb037e6c810,
   ],
   parts: {
-    '6289605c3a32': part_6289605c3a32,
-    '0151ad464fc3': part_0151ad464fc3,
-    '22922928986f': part_22922928986f,
+    'fcbc43dd8e1b': part_fcbc43dd8e1b,
+    '55c59bddf1d3': part_55c59bddf1d3,
+    '90c37d21b239': part_90c37d21b239,
     '38fe6ff93f34': part_38fe6ff93f34,
   },
 });

@@ -4,41 +4,41 @@ import * as external0 from 'decoraft';
 import * as external1 from 'decoraft/generated/server';
 import * as external2 from 'decoraft/workflows';
 import { Application } from 'decoraft/generated/server';
-import { read as release7_7b6631388951 } from '../releases/0007-7b6631388951.release.js';
-import { read as part_18876de5a598 } from '../releases/parts/booking-class.18876de5a598.release.js';
-import { read as part_897a745c5677 } from '../releases/parts/bulk-class.897a745c5677.release.js';
+import { read as release8_ddbab4b40c79 } from '../releases/0008-ddbab4b40c79.release.js';
+import { read as part_1de6b7d20c3e } from '../releases/parts/booking-class.1de6b7d20c3e.release.js';
+import { read as part_24b03e503472 } from '../releases/parts/bulk-class.24b03e503472.release.js';
 import { read as part_2fdee6287ece } from '../releases/parts/checkout-machine-ts.2fdee6287ece.release.js';
-import { read as part_af17128f0629 } from '../releases/parts/customers-class.af17128f0629.release.js';
-import { read as part_23a183f3f211 } from '../releases/parts/journal-class.23a183f3f211.release.js';
-import { read as part_4b196091b6fd } from '../releases/parts/note-class.4b196091b6fd.release.js';
-import { read as part_dd8a716de92c } from '../releases/parts/purchase-class.dd8a716de92c.release.js';
+import { read as part_ce84279f5c44 } from '../releases/parts/customers-class.ce84279f5c44.release.js';
+import { read as part_10b67c881a55 } from '../releases/parts/journal-class.10b67c881a55.release.js';
+import { read as part_81c10c842264 } from '../releases/parts/note-class.81c10c842264.release.js';
+import { read as part_84dd26d6b235 } from '../releases/parts/purchase-class.84dd26d6b235.release.js';
 import { read as part_8aad4072edec } from '../releases/parts/records-machine-ts.8aad4072edec.release.js';
-import { read as part_6d6084eb848a } from '../releases/parts/reminder-class.6d6084eb848a.release.js';
-import { read as part_22bfe95118f6 } from '../releases/parts/room-class.22bfe95118f6.release.js';
-import { read as part_34109dcc103f } from '../releases/parts/venue-class.34109dcc103f.release.js';
+import { read as part_0c2421f5ed4c } from '../releases/parts/reminder-class.0c2421f5ed4c.release.js';
+import { read as part_ad72f0ca2fe3 } from '../releases/parts/room-class.ad72f0ca2fe3.release.js';
+import { read as part_ebcb524d09a9 } from '../releases/parts/venue-class.ebcb524d09a9.release.js';
 
 export const application: Application = new Application({
   name: 'decoraft-state',
-  id: '7b6631388951',
-  number: 7,
+  id: 'ddbab4b40c79',
+  number: 8,
   externals: {
     'decoraft': external0,
     'decoraft/generated/server': external1,
     'decoraft/workflows': external2,
   },
   manifests: [
-    release7_7b6631388951,
+    release8_ddbab4b40c79,
   ],
   parts: {
-    '18876de5a598': part_18876de5a598,
-    '897a745c5677': part_897a745c5677,
-    'af17128f0629': part_af17128f0629,
-    '23a183f3f211': part_23a183f3f211,
-    '4b196091b6fd': part_4b196091b6fd,
-    'dd8a716de92c': part_dd8a716de92c,
-    '6d6084eb848a': part_6d6084eb848a,
-    '22bfe95118f6': part_22bfe95118f6,
-    '34109dcc103f': part_34109dcc103f,
+    '1de6b7d20c3e': part_1de6b7d20c3e,
+    '24b03e503472': part_24b03e503472,
+    'ce84279f5c44': part_ce84279f5c44,
+    '10b67c881a55': part_10b67c881a55,
+    '81c10c842264': part_81c10c842264,
+    '84dd26d6b235': part_84dd26d6b235,
+    '0c2421f5ed4c': part_0c2421f5ed4c,
+    'ad72f0ca2fe3': part_ad72f0ca2fe3,
+    'ebcb524d09a9': part_ebcb524d09a9,
     '2fdee6287ece': part_2fdee6287ece,
     '8aad4072edec': part_8aad4072edec,
   },

@@ -30,6 +30,8 @@ import { isNewValue, isThis } from './values.js';
 export interface ProvedMethod {
   readonly name: string;
   readonly kind: 'cmd' | 'qry';
+  /** If set, a node need not look for objects among the arguments. A wrong value only costs time. */
+  readonly takesOnlyPrimitives?: boolean;
 }
 
 export interface ClassProofs {
@@ -49,10 +51,11 @@ export function proveClasses(
     const members = new ClassMembers(code, module, variable);
     const proofs = new Map<string, MethodProof>();
     const obstacles = new Map<string, string>();
-    for (const { kind, name } of methods[at]!) {
+    for (const declared of methods[at]!) {
+      const { name } = declared;
       const method = members.find(name);
       try {
-        if (method) proofs.set(name, prove(code, readMethod(code, members, method), kind));
+        if (method) proofs.set(name, prove(code, readMethod(code, members, method), declared));
         else obstacles.set(name, `${module} takes the method from a mixin or a library`);
       } catch (thrown) {
         if (!(thrown instanceof Obstacle)) throw thrown;
@@ -64,7 +67,7 @@ export function proveClasses(
 }
 
 /** @throws {@link Obstacle} For a query that may write. */
-function prove(code: ReleasedCode, facts: Facts, kind: ProvedMethod['kind']): MethodProof {
+function prove(code: ReleasedCode, facts: Facts, { kind, takesOnlyPrimitives }: ProvedMethod): MethodProof {
   const constants = [...facts.constants].flatMap(([module, names]) =>
     Array.from(names, (name) => [module, name] as const),
   );
@@ -79,9 +82,10 @@ function prove(code: ReleasedCode, facts: Facts, kind: ProvedMethod['kind']): Me
   }
   if (disguise) return proof;
   const scans = listScans(facts);
+  const changesOnlyFields = changed.every((node) => isUnassignedField(facts, node));
   return {
     ...proof,
-    ...(changed.every((node) => isUnassignedField(facts, node)) && { onlyStoresArguments: true }),
+    ...(changesOnlyFields && !takesOnlyPrimitives && { onlyStoresArguments: true }),
     ...(scans.size > 0 && { scans: Object.fromEntries(scans) }),
   };
 }

@@ -77,9 +77,10 @@ function sortBuilds({ builds }: Application): readonly Build[] {
 
 /** Leaves out the commands of a workflow, which Decoraft implements. */
 function listMethods({ model }: Build): readonly ProvedMethod[] {
-  return model.members.flatMap(({ decorators: [decorator], name }) => {
+  return model.members.flatMap(({ decorators: [decorator], name, parameters }) => {
     const kind = decorator?.name;
-    return kind === 'qry' || (kind === 'cmd' && !model.workflow) ? { name, kind } : [];
+    const takesOnlyPrimitives = parameters.every(({ type }) => type.kind === 'keyword');
+    return kind === 'qry' || (kind === 'cmd' && !model.workflow) ? { name, kind, takesOnlyPrimitives } : [];
   });
 }
 

@@ -4,26 +4,26 @@ import * as external0 from 'decoraft';
 import * as external1 from 'decoraft/generated/server';
 import * as external2 from 'decoraft/workflows';
 import { Application } from 'decoraft/generated/server';
-import { read as release3_cc1d9a9390ed } from '../releases/0003-cc1d9a9390ed.release.js';
-import { read as part_7005df344314 } from '../releases/parts/agent-class.7005df344314.release.js';
+import { read as release4_da8442c229cf } from '../releases/0004-da8442c229cf.release.js';
+import { read as part_a9153d0af8ba } from '../releases/parts/agent-class.a9153d0af8ba.release.js';
 import { read as part_2e9057197765 } from '../releases/parts/agent-machine-ts.2e9057197765.release.js';
-import { read as part_f91b5f0120b8 } from '../releases/parts/reader-class.f91b5f0120b8.release.js';
+import { read as part_09b7215b1163 } from '../releases/parts/reader-class.09b7215b1163.release.js';
 
 export const application: Application = new Application({
   name: '@decoraft-examples/agent',
-  id: 'cc1d9a9390ed',
-  number: 3,
+  id: 'da8442c229cf',
+  number: 4,
   externals: {
     'decoraft': external0,
     'decoraft/generated/server': external1,
     'decoraft/workflows': external2,
   },
   manifests: [
-    release3_cc1d9a9390ed,
+    release4_da8442c229cf,
   ],
   parts: {
-    '7005df344314': part_7005df344314,
-    'f91b5f0120b8': part_f91b5f0120b8,
+    'a9153d0af8ba': part_a9153d0af8ba,
+    '09b7215b1163': part_09b7215b1163,
     '2e9057197765': part_2e9057197765,
   },
 });

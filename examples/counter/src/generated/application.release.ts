@@ -3,23 +3,23 @@
 import * as external0 from 'decoraft';
 import * as external1 from 'decoraft/generated/server';
 import { Application } from 'decoraft/generated/server';
-import { read as release2_22e84c479b82 } from '../releases/0002-22e84c479b82.release.js';
-import { read as part_aaa95e50bef8 } from '../releases/parts/counter-class.aaa95e50bef8.release.js';
+import { read as release3_5ad4e7725a6f } from '../releases/0003-5ad4e7725a6f.release.js';
+import { read as part_e5e6cf7669e5 } from '../releases/parts/counter-class.e5e6cf7669e5.release.js';
 import { read as part_b99865224a3b } from '../releases/parts/counter-machine-ts.b99865224a3b.release.js';
 
 export const application: Application = new Application({
   name: '@decoraft-examples/counter',
-  id: '22e84c479b82',
-  number: 2,
+  id: '5ad4e7725a6f',
+  number: 3,
   externals: {
     'decoraft': external0,
     'decoraft/generated/server': external1,
   },
   manifests: [
-    release2_22e84c479b82,
+    release3_5ad4e7725a6f,
   ],
   parts: {
-    'aaa95e50bef8': part_aaa95e50bef8,
+    'e5e6cf7669e5': part_e5e6cf7669e5,
     'b99865224a3b': part_b99865224a3b,
   },
 });

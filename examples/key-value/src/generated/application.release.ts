@@ -3,23 +3,23 @@
 import * as external0 from 'decoraft';
 import * as external1 from 'decoraft/generated/server';
 import { Application } from 'decoraft/generated/server';
-import { read as release2_5809d77c32f6 } from '../releases/0002-5809d77c32f6.release.js';
-import { read as part_c26c28a2b6be } from '../releases/parts/key-value-class.c26c28a2b6be.release.js';
+import { read as release3_c12cf822282f } from '../releases/0003-c12cf822282f.release.js';
+import { read as part_6bd6993b3465 } from '../releases/parts/key-value-class.6bd6993b3465.release.js';
 import { read as part_5ecdf69f6892 } from '../releases/parts/key-value-machine-ts.5ecdf69f6892.release.js';
 
 export const application: Application = new Application({
   name: '@decoraft-examples/key-value',
-  id: '5809d77c32f6',
-  number: 2,
+  id: 'c12cf822282f',
+  number: 3,
   externals: {
     'decoraft': external0,
     'decoraft/generated/server': external1,
   },
   manifests: [
-    release2_5809d77c32f6,
+    release3_c12cf822282f,
   ],
   parts: {
-    'c26c28a2b6be': part_c26c28a2b6be,
+    '6bd6993b3465': part_6bd6993b3465,
     '5ecdf69f6892': part_5ecdf69f6892,
   },
 });

@@ -3,37 +3,37 @@
 import * as external0 from 'decoraft';
 import * as external1 from 'decoraft/generated/server';
 import { Application } from 'decoraft/generated/server';
-import { read as release4_1033d45fc505 } from '../releases/0004-1033d45fc505.release.js';
-import { read as part_657785aac420 } from '../releases/parts/article-class.657785aac420.release.js';
+import { read as release5_68b16593f0fc } from '../releases/0005-68b16593f0fc.release.js';
+import { read as part_64219262e66d } from '../releases/parts/article-class.64219262e66d.release.js';
 import { read as part_69c5da30e742 } from '../releases/parts/article-machine-ts.69c5da30e742.release.js';
-import { read as part_e494caaddf1e } from '../releases/parts/favorite-class.e494caaddf1e.release.js';
+import { read as part_0cbdf5ac8b69 } from '../releases/parts/favorite-class.0cbdf5ac8b69.release.js';
 import { read as part_7bb10fb562f8 } from '../releases/parts/favorite-machine-ts.7bb10fb562f8.release.js';
 import { read as part_a404efabbbe6 } from '../releases/parts/refusal-ts.a404efabbbe6.release.js';
 import { read as part_581e1081d9b9 } from '../releases/parts/schemas-ts.581e1081d9b9.release.js';
-import { read as part_ebec693e69e8 } from '../releases/parts/site-class.ebec693e69e8.release.js';
+import { read as part_ee5085fc9819 } from '../releases/parts/site-class.ee5085fc9819.release.js';
 import { read as part_6f3a63676704 } from '../releases/parts/site-machine-ts.6f3a63676704.release.js';
 import { read as part_50e773b47787 } from '../releases/parts/stemmer.50e773b47787.release.js';
-import { read as part_b3e030c22e5d } from '../releases/parts/user-class.b3e030c22e5d.release.js';
+import { read as part_ec03c1f4bfd8 } from '../releases/parts/user-class.ec03c1f4bfd8.release.js';
 import { read as part_6fe80c01d810 } from '../releases/parts/user-machine-ts.6fe80c01d810.release.js';
 import { read as part_1f120968dbf9 } from '../releases/parts/words-ts.1f120968dbf9.release.js';
 import { read as part_f41b7329396b } from '../releases/parts/zod.f41b7329396b.release.js';
 
 export const application: Application = new Application({
   name: '@decoraft-examples/realworld',
-  id: '1033d45fc505',
-  number: 4,
+  id: '68b16593f0fc',
+  number: 5,
   externals: {
     'decoraft': external0,
     'decoraft/generated/server': external1,
   },
   manifests: [
-    release4_1033d45fc505,
+    release5_68b16593f0fc,
   ],
   parts: {
-    '657785aac420': part_657785aac420,
-    'e494caaddf1e': part_e494caaddf1e,
-    'ebec693e69e8': part_ebec693e69e8,
-    'b3e030c22e5d': part_b3e030c22e5d,
+    '64219262e66d': part_64219262e66d,
+    '0cbdf5ac8b69': part_0cbdf5ac8b69,
+    'ee5085fc9819': part_ee5085fc9819,
+    'ec03c1f4bfd8': part_ec03c1f4bfd8,
     '7bb10fb562f8': part_7bb10fb562f8,
     'a404efabbbe6': part_a404efabbbe6,
     'f41b7329396b': part_f41b7329396b,

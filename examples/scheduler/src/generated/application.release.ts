@@ -3,26 +3,26 @@
 import * as external0 from 'decoraft';
 import * as external1 from 'decoraft/generated/server';
 import { Application } from 'decoraft/generated/server';
-import { read as release3_7d9135e29ff7 } from '../releases/0003-7d9135e29ff7.release.js';
-import { read as part_ebaeb1ec3ab2 } from '../releases/parts/history-class.ebaeb1ec3ab2.release.js';
+import { read as release4_fb761245c6dd } from '../releases/0004-fb761245c6dd.release.js';
+import { read as part_f7deef7bc7bc } from '../releases/parts/history-class.f7deef7bc7bc.release.js';
 import { read as part_6f26a5476e87 } from '../releases/parts/history-machine-ts.6f26a5476e87.release.js';
-import { read as part_b3842179b36d } from '../releases/parts/jobs-class.b3842179b36d.release.js';
+import { read as part_6d2f0148033a } from '../releases/parts/jobs-class.6d2f0148033a.release.js';
 import { read as part_b4620ceb6cc8 } from '../releases/parts/jobs-machine-ts.b4620ceb6cc8.release.js';
 
 export const application: Application = new Application({
   name: '@decoraft-examples/scheduler',
-  id: '7d9135e29ff7',
-  number: 3,
+  id: 'fb761245c6dd',
+  number: 4,
   externals: {
     'decoraft': external0,
     'decoraft/generated/server': external1,
   },
   manifests: [
-    release3_7d9135e29ff7,
+    release4_fb761245c6dd,
   ],
   parts: {
-    'ebaeb1ec3ab2': part_ebaeb1ec3ab2,
-    'b3842179b36d': part_b3842179b36d,
+    'f7deef7bc7bc': part_f7deef7bc7bc,
+    '6d2f0148033a': part_6d2f0148033a,
     '6f26a5476e87': part_6f26a5476e87,
     'b4620ceb6cc8': part_b4620ceb6cc8,
   },

@@ -4,37 +4,37 @@ import * as external0 from 'decoraft';
 import * as external1 from 'decoraft/generated/server';
 import * as external2 from 'decoraft/workflows';
 import { Application } from 'decoraft/generated/server';
-import { read as release4_810e8be82dfa } from '../releases/0004-810e8be82dfa.release.js';
-import { read as part_656e6c85a9c9 } from '../releases/parts/cart-class.656e6c85a9c9.release.js';
+import { read as release5_83fa769daedd } from '../releases/0005-83fa769daedd.release.js';
+import { read as part_3a9c89082c26 } from '../releases/parts/cart-class.3a9c89082c26.release.js';
 import { read as part_c64d2bfca5ab } from '../releases/parts/cart-machine-ts.c64d2bfca5ab.release.js';
 import { read as part_a7a2867cf7c6 } from '../releases/parts/catalog-ts.a7a2867cf7c6.release.js';
-import { read as part_a6c23f554c6b } from '../releases/parts/checkout-class.a6c23f554c6b.release.js';
+import { read as part_8e77563b69ab } from '../releases/parts/checkout-class.8e77563b69ab.release.js';
 import { read as part_19a88caebbda } from '../releases/parts/checkout-machine-ts.19a88caebbda.release.js';
-import { read as part_d3788ebd9228 } from '../releases/parts/lobby-class.d3788ebd9228.release.js';
+import { read as part_c6bfe92ca36f } from '../releases/parts/lobby-class.c6bfe92ca36f.release.js';
 import { read as part_2e1575d17ec7 } from '../releases/parts/lobby-machine-ts.2e1575d17ec7.release.js';
-import { read as part_6dbfe05a73d4 } from '../releases/parts/order-class.6dbfe05a73d4.release.js';
+import { read as part_86766ceff56a } from '../releases/parts/order-class.86766ceff56a.release.js';
 import { read as part_f3c7d75f38fb } from '../releases/parts/order-machine-ts.f3c7d75f38fb.release.js';
-import { read as part_3e7ae68f065e } from '../releases/parts/show-class.3e7ae68f065e.release.js';
+import { read as part_c0a3702083f5 } from '../releases/parts/show-class.c0a3702083f5.release.js';
 import { read as part_20a49c51ae56 } from '../releases/parts/show-machine-ts.20a49c51ae56.release.js';
 
 export const application: Application = new Application({
   name: '@decoraft-examples/shop',
-  id: '810e8be82dfa',
-  number: 4,
+  id: '83fa769daedd',
+  number: 5,
   externals: {
     'decoraft': external0,
     'decoraft/generated/server': external1,
     'decoraft/workflows': external2,
   },
   manifests: [
-    release4_810e8be82dfa,
+    release5_83fa769daedd,
   ],
   parts: {
-    '656e6c85a9c9': part_656e6c85a9c9,
-    'a6c23f554c6b': part_a6c23f554c6b,
-    'd3788ebd9228': part_d3788ebd9228,
-    '6dbfe05a73d4': part_6dbfe05a73d4,
-    '3e7ae68f065e': part_3e7ae68f065e,
+    '3a9c89082c26': part_3a9c89082c26,
+    '8e77563b69ab': part_8e77563b69ab,
+    'c6bfe92ca36f': part_c6bfe92ca36f,
+    '86766ceff56a': part_86766ceff56a,
+    'c0a3702083f5': part_c0a3702083f5,
     'c64d2bfca5ab': part_c64d2bfca5ab,
     'f3c7d75f38fb': part_f3c7d75f38fb,
     'a7a2867cf7c6': part_a7a2867cf7c6,

@@ -3,23 +3,23 @@
 import * as external0 from 'decoraft';
 import * as external1 from 'decoraft/generated/server';
 import { Application } from 'decoraft/generated/server';
-import { read as release2_fe3d1d3b9c26 } from '../releases/0002-fe3d1d3b9c26.release.js';
-import { read as part_070a71527b24 } from '../releases/parts/results-class.070a71527b24.release.js';
+import { read as release3_982aff8c7e00 } from '../releases/0003-982aff8c7e00.release.js';
+import { read as part_1753b78d432a } from '../releases/parts/results-class.1753b78d432a.release.js';
 import { read as part_145107ea48a1 } from '../releases/parts/results-machine-ts.145107ea48a1.release.js';
 
 export const application: Application = new Application({
   name: '@decoraft-examples/task-queue',
-  id: 'fe3d1d3b9c26',
-  number: 2,
+  id: '982aff8c7e00',
+  number: 3,
   externals: {
     'decoraft': external0,
     'decoraft/generated/server': external1,
   },
   manifests: [
-    release2_fe3d1d3b9c26,
+    release3_982aff8c7e00,
   ],
   parts: {
-    '070a71527b24': part_070a71527b24,
+    '1753b78d432a': part_1753b78d432a,
     '145107ea48a1': part_145107ea48a1,
   },
 });

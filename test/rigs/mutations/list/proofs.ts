@@ -70,7 +70,7 @@ export const PROOFS: readonly Mutation[] = [
     'callbacks.some((callback) => withChanges.has(callback))',
     'false',
   ),
-  random(
+  scripted(
     'a scan receives an element with an object',
     `${FIELDS}/scans.ts`,
     'if (isReference(value)) return false;',

@@ -54,7 +54,7 @@ export class Intake {
    * @param values Trees of plain data with their own memory. No code may change them, or keep them outside of the state.
    */
   adopt(values: readonly unknown[]): void {
-    if (values.some(isReference)) this.#adopted = values;
+    this.#adopted = values;
   }
 
   #isAdopted(object: object): boolean {

@@ -272,7 +272,8 @@ export class UndoLog implements Recorder, Owner {
     if (handler) return this.#reach(handler, holder, key, id);
     const known = this.#others?.get(value);
     if (known) return known;
-    if (this.#intake.findCopy(value) === value) return value;
+    // An adopted argument is new, like an object that has a copy.
+    if (this.proof?.onlyStoresArguments && this.#intake.findCopy(value) === value) return value;
     const added = proxies.add(value);
     if (added) return this.#reach(added, holder, key, id);
     return this.#remember(value, this.#showOther(value, holder, key, id));
@@ -346,7 +347,7 @@ export class UndoLog implements Recorder, Owner {
   #wrapFields(): void {
     for (const name of this.#names) {
       const value = this.#fields[name];
-      if (!isReference(value) || isEvent(value)) continue;
+      if (isEvent(value) || !isReference(value)) continue;
       // Two fields may hold the same object, whose path must not depend on the order of the fields.
       const shared = this.#findPath(value);
       if (shared && name < String(shared.key)) shared.key = name;

@@ -91,6 +91,8 @@ export class Command implements ObstructedCommand, InstanceCall, UserCall {
   onJoined: ((entity: RegisteredMachine) => void) | undefined;
   /** The instance of the command, and then the entities whose commands it has called. */
   instances: InstanceChange[] = [];
+  /** The first of these, once a run has begun. */
+  first!: InstanceChange;
   /** The rows of all their tables and indexes. */
   rows = new RowChanges();
   /** The events that have subscribers. */
@@ -142,10 +144,6 @@ export class Command implements ObstructedCommand, InstanceCall, UserCall {
     return decoded;
   }
 
-  get first(): InstanceChange {
-    return this.instances[0]!;
-  }
-
   /** Whether an undo log could not record the run, so that the command must run again without logs. */
   get isAborted(): boolean {
     return this.instances.some(({ fields }) => fields.log?.isAborted);
@@ -164,7 +162,7 @@ export class Command implements ObstructedCommand, InstanceCall, UserCall {
   /** @param call The first command on the instance. */
   add(call: InstanceCall): InstanceChange {
     const change = new InstanceChange(this, call);
-    this.instances.push(change);
+    if (this.instances.push(change) === 1) this.first = change;
     return change;
   }
 

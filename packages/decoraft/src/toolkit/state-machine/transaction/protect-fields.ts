@@ -133,8 +133,11 @@ function combineObservers(
   one: WriteObserver | undefined,
   other: WriteObserver | undefined,
 ): WriteObserver | undefined {
-  if (!one || !other) return one ?? other;
-  const observers = [one, other];
+  return one && other ? notifyAll([one, other]) : (one ?? other);
+}
+
+/** A function of its own, because each call of a function with closures allocates their scope. */
+function notifyAll(observers: readonly WriteObserver[]): WriteObserver {
   return {
     write: (target, key) => observers.forEach((observer) => observer.write(target, key)),
     replace: (...change) => observers.forEach((observer) => observer.replace?.(...change)),
