@@ -163,7 +163,7 @@ export function readContractHash(bytes: Uint8Array): number | undefined {
   return (bytes[1]! | (bytes[2]! << 8) | (bytes[3]! << 16) | (bytes[4]! << 24)) >>> 0;
 }
 
-/** Whether the arguments of a call are encoded by position. Those decode to trees of plain data with their own memory. */
+/** Whether the arguments of a call are encoded by position. Such arguments decode to trees of plain data with their own memory. */
 export function hasPositionalArguments(bytes: Uint8Array): boolean {
   return bytes[bytes[0] === CONTRACT_MARK ? HEADER_BYTES : 0] === POSITIONAL_MARK;
 }

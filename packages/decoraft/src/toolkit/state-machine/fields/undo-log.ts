@@ -394,7 +394,7 @@ export class UndoLog implements Recorder, Owner {
   }
 
   #standsFor(value: unknown, stored: unknown): boolean {
-    // A lookup is faster than the trap through which `unwrap` asks a proxy.
+    // A lookup is faster than `unwrap`, which calls a trap of the proxy.
     const handler = this.#proxies?.find(stored as object);
     return (handler !== undefined && handler.proxy === value) || this.unwrap(value) === stored;
   }
