@@ -13,6 +13,8 @@
  * Builds on no other feature.
  */
 export type { StopListening } from '../../toolkit/base/index.js';
+/** @internal */
+export { countExpiredMembers } from './local-members.js';
 export { Member, type MemberEvents, type MemberOptions, type MembershipEnd } from './member.js';
 export { type Listener, Observer } from './observer.js';
 export {

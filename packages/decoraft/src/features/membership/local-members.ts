@@ -13,6 +13,7 @@ export interface LocalMember {
   readonly clusterId: number;
   /** The member may have lost the lead of a group at this version. An older view of it is outdated. */
   readonly fenceVersion: number;
+  readonly hasLease: boolean;
 }
 
 /** By ID. A clock stands for a process: real connections share one, and each simulated process has its own. */
@@ -28,6 +29,12 @@ export function addLocalMember(cluster: Cluster, id: string, describe: () => Loc
     namesakes.delete(describe);
     if (namesakes.size === 0) members.delete(id);
   };
+}
+
+/** Counts the members of a process that have not ended, but whose leases have. */
+export function countExpiredMembers(clock: Clock): number {
+  const members = [...(processes.get(clock)?.values() ?? [])].flatMap((namesakes) => [...namesakes]);
+  return members.filter((describe) => !describe().hasLease).length;
 }
 
 /** Checks whether a member of this process has newer facts about `leader` than a view of the membership. */

@@ -4,8 +4,10 @@ import {
   DecoraftError,
   emitSafely,
   EventEmitter,
+  Listeners,
   runDisposer,
   sleep,
+  type StopListening,
   type Timer,
 } from '../../toolkit/base/index.js';
 import type { CallOptions, Cluster, Declared, Reset } from '../../toolkit/client/index.js';
@@ -114,6 +116,7 @@ export class Member extends EventEmitter<MemberEvents> {
   readonly #declaration: Declared;
   /** Undo what the constructor has registered. */
   readonly #stops: readonly (() => void)[];
+  readonly #leaseEnds = new Listeners();
   /** `undefined` while the member joins again, and after its end. */
   #heartbeats: HeartbeatSender | undefined;
   /** The cluster to which the versions below belong. */
@@ -163,6 +166,7 @@ export class Member extends EventEmitter<MemberEvents> {
         incarnation: this.incarnation,
         clusterId: this.#clusterId,
         fenceVersion: this.#fenceVersion,
+        hasLease: lease.isValid,
       })),
     ];
     this.#start(joined);
@@ -208,6 +212,15 @@ export class Member extends EventEmitter<MemberEvents> {
   /** Why the member has ended; `undefined` until then. */
   get end(): MembershipEnd | undefined {
     return this.#end;
+  }
+
+  /**
+   * Calls `listener` at least once for each end of the lease, whatever its cause, and before the member's events.
+   *
+   * @internal
+   */
+  onLeaseEnd(listener: () => void): StopListening {
+    return this.#leaseEnds.add(listener);
   }
 
   /**
@@ -357,6 +370,9 @@ export class Member extends EventEmitter<MemberEvents> {
     this.#recordGroups(version, groups);
     this.#fenceVersion = Math.max(this.#fenceVersion, onlineVersion);
     if (deposedVersion > 0) void this.#confirmHandover(deposedVersion, this.#request.timeoutMs);
+    // After a pause of the process, the response may precede the timer of the lease.
+    if (!this.lease.isValid || onlineVersion > this.#onlineVersion) this.#leaseEnds.emit();
+    if (this.#end !== undefined) return;
     this.lease.renew(sentAt);
     this.#watchLease();
     if (onlineVersion <= this.#onlineVersion && !this.#isReturning) return;
@@ -390,8 +406,9 @@ export class Member extends EventEmitter<MemberEvents> {
     this.#leaseTimer?.cancel();
     this.#leaseTimer = this.#clock.after(this.lease.remainingMs, () => {
       this.#leaseTimer = undefined;
-      if (this.lease.isValid) this.#watchLease();
-      else this.#notify(() => this.emit('leaseExpired'));
+      if (this.lease.isValid) return this.#watchLease();
+      this.#leaseEnds.emit();
+      this.#notify(() => this.emit('leaseExpired'));
     });
   }
 
@@ -405,6 +422,7 @@ export class Member extends EventEmitter<MemberEvents> {
     this.#leaseTimer?.cancel();
     this.#leaseTimer = undefined;
     this.lease.end();
+    this.#leaseEnds.emit();
   }
 
   #finish(reason: MembershipEnd, error?: DecoraftError): void {

@@ -1,4 +1,5 @@
 import { createHash, timingSafeEqual } from 'node:crypto';
+import { systemClock } from '../../toolkit/base/index.js';
 import {
   DEFAULT_GROUP,
   describeProblem,
@@ -19,6 +20,7 @@ import {
   fetchReport,
   type RaftService,
 } from '../../toolkit/server/index.js';
+import { countExpiredMembers } from '../membership/index.js';
 import {
   maskGroup,
   writeGroupMetrics,
@@ -200,6 +202,9 @@ async function collectMetrics(
   const delay = groups[0] && groups[0].groupStatus.meters.eventLoopDelay;
   out.histogram('decoraft_event_loop_delay_seconds', 'Lateness of a 250 ms timer.', delay);
   out.gauge('decoraft_live', 'Whether /livez succeeds.', checkLiveness(options).length === 0);
+  const expiredCount = countExpiredMembers(options.server.options.clock ?? systemClock);
+  /** Such a member owns no key of a ring, until the nodes acknowledge one of its heartbeats again. */
+  out.gauge('decoraft_member_leases_lost', 'Members of this process whose lease has run out.', expiredCount);
   writeServerMetrics(out, options.server);
   writeProcessMetrics(out);
   return out.toString();

@@ -5,7 +5,7 @@
  * route calls to Raft groups: a group of entities splits instead.
  *
  * 1. `ring.ts`: maps keys to owners, as a pure function of members and weights.
- * 2. `live-ring.ts`: a ring that follows the membership and weights.
+ * 2. `live-ring.ts`: a ring that follows the membership and weights. `owned-slots.ts`: its signals of ownership.
  * 3. `weights/`: the machine that stores weights. Nodes import it from `#sharding/server`.
  *
  * Builds on `membership`.

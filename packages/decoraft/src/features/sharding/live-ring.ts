@@ -7,7 +7,8 @@ import {
   type StopListening,
 } from '../../toolkit/base/index.js';
 import { type Cluster, ClusterNode, Ending } from '../../toolkit/client/index.js';
-import { Observer } from '../membership/index.js';
+import { type Member, Observer } from '../membership/index.js';
+import { createNotOwnerError, OwnedSlots } from './owned-slots.js';
 import { checkRange, getMovedRanges, getSlot, HashRing, type MovedRange, type SlotRange } from './ring.js';
 import { WeightsWatcher, withWeights } from './weights/weights.js';
 
@@ -149,6 +150,8 @@ export interface ShardRingOptions {
   readonly members?: 'joined' | 'online';
 }
 
+const CLOSED = 'its ring is closed';
+
 const OPTIONS = is.options<ShardRingOptions>(
   { group: is.text, weights: is.text, members: is.oneOf('joined', 'online') },
   ['group'],
@@ -170,6 +173,8 @@ export class ShardRing extends LiveRing {
   readonly #ending: Ending;
   /** Also called if the ring stays the same, because a member may have returned at another address. */
   readonly #addressListeners = new Listeners();
+  readonly #owned = new Map<Member, OwnedSlots>();
+  #isClosed = false;
 
   private constructor(
     cluster: Cluster,
@@ -188,6 +193,8 @@ export class ShardRing extends LiveRing {
       this.become(createState(observer, weights, options));
       this.#addressListeners.emit();
     };
+    // The first listener, so that the application's listeners find the signals aborted.
+    this.onChange(({ after }) => this.#owned.forEach((slots) => slots.follow(after.ring)));
     weights?.listen(refresh);
     observer.onChange(refresh);
     observer.onReset(refresh);
@@ -241,8 +248,9 @@ export class ShardRing extends LiveRing {
 
   /**
    * Returns the server that owns a key, for the generated `createAppClient`. Each call goes to the `address` of the
-   * member that owns the key at that moment, and rejects with `Unavailable` if there is none. When that address
-   * changes, a subscription has a gap: a loop throws `Unavailable`, and a callback subscribes at the new owner.
+   * member that owns the key at that moment, and rejects with `Unavailable` if there is none. A call that has not run,
+   * because that server is lost or stops, waits for the next owner until its `timeoutMs`. When that address changes,
+   * a subscription has a gap: a loop throws `Unavailable`, and a callback subscribes at the new owner.
    *
    * @param rank The position in {@link ownersOf}: 0 is the owner, and 1 the member that should keep the first copy.
    * @throws DecoraftError `InvalidArgument` if the key is not a string, or the rank is not an integer from 0.
@@ -254,6 +262,38 @@ export class ShardRing extends LiveRing {
       getAddress: () => this.#getAddress(key, rank),
       watch: (listener) => this.#addressListeners.add(listener),
     });
+  }
+
+  /**
+   * Returns a signal that aborts when the key moves to another member, the member's lease ends, or the ring is closed.
+   * Call it at the start of a method, return it from `admit` as `{ until }`, or let it close what you keep for the key.
+   * Other keys may have the same signal, so remove a listener that you no longer need.
+   *
+   * The rings of two servers can briefly disagree, so fence the writes that only one of them may make.
+   *
+   * @param member The member of this process; `undefined` while it has not joined.
+   * @throws DecoraftError `Unavailable` with `data.isNotOwner`, which is also the signal's reason, unless the member
+   *   owns the key and has a valid lease. `InvalidArgument` if the key is not a string.
+   */
+  whileOwned(key: string, member: Member | undefined): AbortSignal {
+    if (!member) throw createNotOwnerError('it has not joined');
+    if (this.#isClosed) throw createNotOwnerError(CLOSED);
+    const slots = this.#owned.get(member) ?? this.#watchLease(member);
+    return slots.getSignal(key, this.state.ring);
+  }
+
+  #watchLease(member: Member): OwnedSlots {
+    if (typeof member.onLeaseEnd !== 'function') throw invalid('whileOwned takes the result of Member.join');
+    const slots = new OwnedSlots(member);
+    // A member without a lease has no signals, and may never report another end.
+    if (!member.lease.isValid) return slots;
+    const stop = member.onLeaseEnd(() => {
+      stop();
+      this.#owned.delete(member);
+      slots.endLease();
+    });
+    this.#owned.set(member, slots);
+    return slots;
   }
 
   #getAddress(key: string, rank: number): string {
@@ -268,6 +308,8 @@ export class ShardRing extends LiveRing {
 
   /** Stops updates. The ring keeps its last state. */
   async close(): Promise<void> {
+    this.#isClosed = true;
+    for (const slots of this.#owned.values()) slots.abort(CLOSED);
     await Promise.all([this.#observer.close(), this.#weights?.close()]);
   }
 

@@ -1,11 +1,7 @@
 import { markCopy } from '../base/index.js';
 import type { Cluster } from './cluster.js';
-import {
-  type ServerLocator,
-  type ServiceCaller,
-  type ServiceName,
-  type ServiceTarget,
-} from './service-calls.js';
+import type { ServerLocator } from './owners.js';
+import { type ServiceCaller, type ServiceName, type ServiceTarget } from './service-calls.js';
 import { type RemoteService, remoteService } from './service-client.js';
 
 /**
@@ -26,7 +22,11 @@ export class ClusterNode implements ServiceTarget {
     this.#locator = locator;
   }
 
-  /** @throws DecoraftError `Unavailable` for the node of a ring, while the key has no owner. */
+  /**
+   * For a node that follows a function, this is its last answer.
+   *
+   * @throws DecoraftError `Unavailable` before that answer, and for the node of a ring while the key has no owner.
+   */
   get address(): string {
     return this.#locator.getAddress();
   }

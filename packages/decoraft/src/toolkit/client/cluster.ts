@@ -28,6 +28,7 @@ import {
 } from '../base/index.js';
 import { DEFAULT_GROUP, groupServiceName } from '../protocol/index.js';
 import { type ChannelPool, serviceId } from '../rpc/index.js';
+import { AskedOwner } from './asked-owner.js';
 import { CallStarter, createRequest, type StartCall, withArguments } from './call-starter.js';
 import { type ClusterInfo, toClusterInfo } from './cluster-info.js';
 import { ClusterNode } from './cluster-node.js';
@@ -211,6 +212,7 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
       cluster: this,
       nodes: this.#nodes,
       clock,
+      random,
       contracts,
       run: (request, start) => this.#starter.run(request, this.#starter.addFences(start), true),
       closed: this.#closing.signal,
@@ -368,10 +370,17 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
    * Returns one node or plain server, to call its own instances of the services. Pass it to the generated
    * `createAppClient`. Its socket opens at the first call, with the credentials of this connection.
    *
-   * @param address Its address; it need not be one of those passed to `connect`.
+   * With a function, such as `() => directory.locate(document)`, the node follows the owner of a key. It asks at the
+   * first call, and remembers the answer, so keep the node. It asks again, with backoff, if the server is lost, is silent
+   * for 2 s, ends a subscription, or says that it is not the owner. Callbacks then subscribe at the new owner, and
+   * report a gap. A call that has not run is repeated there until its `timeoutMs`, in any order. A permanent error of
+   * the function, such as `PermissionDenied`, fails the calls that wait for it.
+   *
+   * @param address Its address, or a function that returns it. It need not be one of those passed to `connect`.
    */
-  node(address: string): ClusterNode {
-    return new ClusterNode(this, { getAddress: () => address });
+  node(address: string | (() => Promise<string> | string)): ClusterNode {
+    if (typeof address !== 'function') return new ClusterNode(this, { getAddress: () => address });
+    return new ClusterNode(this, new AskedOwner(address, { ...this.ports, nodes: this.#nodes }));
   }
 
   /** Runs a command. Generated clients call this with types. */

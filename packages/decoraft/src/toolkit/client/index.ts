@@ -31,6 +31,7 @@
  *
  * - `machine-client.ts`, `entity-clients.ts`, `service-client.ts`: the bases of generated clients.
  *   `service-calls.ts` only repeats a call that has not run. `service-events.ts` receives a service's events.
+ *   `owners.ts` and `asked-owner.ts` follow a key from server to server.
  * - `named-subscription.ts`, with its worker `consumer.ts`: subscriptions that outlive sessions.
  */
 export type { PendingWait, Workers } from '../base/index.js';

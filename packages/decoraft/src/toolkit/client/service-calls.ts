@@ -1,6 +1,5 @@
 import {
   amendError,
-  type Clock,
   copyData,
   DecoraftError,
   getDetail,
@@ -11,7 +10,6 @@ import {
   OwnedStreams,
   ownUntilLoop,
   type Resolvers,
-  type StopListening,
   waitForItem,
   wasReleased,
   withoutRetryAdvice,
@@ -28,11 +26,12 @@ import {
 } from './connection/contracts.js';
 import { describeTimeLimit } from './connection/group-call.js';
 import type { ClientRequest } from './connection/interceptors.js';
-import type { NodeRouter, Route } from './connection/nodes.js';
+import type { Route } from './connection/nodes.js';
 import { type CallOptions, checkCallOptions, DEFAULT_TIMEOUT_MS } from './connection/options.js';
 import { withStreamSignal } from './connection/stream-signal.js';
 import type { Unsubscribe, WatchedEvents } from './events/callbacks.js';
 import type { ClientSubscription } from './events/subscription.js';
+import { findOwner, type OwnerPorts, OwnerWatch, reachOwner, type ServerLocator } from './owners.js';
 import { decodeReceivedBatch, EventFeed } from './service-events.js';
 
 /** The name under which a service is registered, with its ID if it has a custom one. */
@@ -63,7 +62,8 @@ export interface ServiceTarget {
 
 /**
  * Calls service methods. Each call runs at most once. It moves on to another node if the first lacks the method or
- * a property of its arguments, or is shutting down, unless the caller's stream has been read by then.
+ * a property of its arguments, or is shutting down, unless the caller's stream has been read by then. A call of a
+ * key's owner moves on to the next owner in the same way. Calls that move on keep no order.
  *
  * An error whose next step is "try later" means that the method has not run. After a timeout, a lost connection
  * or such an error of the method itself, the call fails with `Indeterminate`, whose `cause` is that error.
@@ -78,14 +78,6 @@ export interface ServiceCaller {
   stream(call: ServiceCall, options?: CallOptions): AsyncIterable<unknown>;
 }
 
-/** Chooses the server of each call. */
-export interface ServerLocator {
-  /** @throws DecoraftError `Unavailable` if there is no server at the moment. */
-  getAddress(): string;
-  /** Calls `listener` when the address may have changed. Absent if it never does. */
-  watch?(listener: () => void): StopListening;
-}
-
 /** The part of `Cluster` that subscriptions need. */
 interface CallbackHost {
   readonly logger: Logger | undefined;
@@ -93,18 +85,14 @@ interface CallbackHost {
   listenTo<Event>(events: WatchedEvents<Event>, listener: (event: Event) => unknown): Promise<Unsubscribe>;
 }
 
-export interface ServiceCallsOptions {
+export interface ServiceCallsOptions extends OwnerPorts {
   readonly cluster: CallbackHost;
-  readonly nodes: NodeRouter;
-  readonly clock: Clock;
   readonly contracts: KnownContracts;
   /** Runs a user's call through all interceptors. */
   readonly run: (
     request: ClientRequest,
     start: (request: ClientRequest, resolvers: Resolvers, epoch: { readonly ended: AbortSignal }) => void,
   ) => Promise<unknown>;
-  /** Aborted when the connection is closed. */
-  readonly closed: AbortSignal;
   /** By default, a call goes to any connected node. */
   readonly locator?: ServerLocator;
 }
@@ -177,7 +165,9 @@ export class ServiceCalls implements ServiceCaller {
   listen(given: ServiceCall, options: CallOptions, listener: (value: unknown) => void): Promise<Unsubscribe> {
     // The callback subscribes again after a gap, and the caller may have changed its objects by then.
     const call = { ...given, args: copyData(given.args) };
-    const subscribe = (more: CallOptions) => this.#subscribe(call, { ...options, ...more });
+    // A later subscription keeps the time limit of the first, so that a long wait for an owner causes a warning.
+    const subscribe = ({ signal }: CallOptions) =>
+      this.#subscribe(call, { ...options, ...(signal && { signal }) });
     const isDirect = this.#options.locator !== undefined;
     return this.cluster.listenTo(
       { what: describeCall(call), signal: options.signal, isDirect, subscribe },
@@ -205,7 +195,7 @@ export class ServiceCalls implements ServiceCaller {
       const unary = new UnaryCall(this.#options, call, request, resolvers, reset);
       const connected = this.#findConnected(call);
       if (connected) return unary.send(connected);
-      this.#connect(call, request.options).then(
+      this.#connect(unary).then(
         (route) => unary.send(route),
         (thrown: unknown) => unary.fail(thrown),
       );
@@ -221,22 +211,25 @@ export class ServiceCalls implements ServiceCaller {
     signal: AbortSignal,
     decode: (payload: Uint8Array) => Item,
   ): Promise<AsyncIterable<Item>> {
-    const { clock, contracts } = this.#options;
+    const { clock, contracts, locator } = this.#options;
     // Subscribing twice is harmless. A subscription's time limit only covers its start: see `EventFeed`.
     const isRepeatable = request.kind === 'subscription';
     const { metadata } = request.options;
     const timeoutMs = isRepeatable ? Infinity : (request.options.timeoutMs ?? Infinity);
     const source = createSource(this.#options, call, request, signal);
     try {
-      const deadlineMs = clock.monotonicMs() + timeoutMs;
+      const startMs = clock.monotonicMs();
       const args = encodeArguments(call, request);
-      const first = this.#findConnected(call) ?? (await this.#connect(call, request.options));
-      const { method, service } = getServiceIds(call);
       const routes: Route[] = [];
+      const attempts = { args, call, request, routes, signal, source, startMs };
+      const first = this.#findConnected(call) ?? (await this.#connect(attempts));
+      const { method, service } = getServiceIds(call);
+      const watch = isRepeatable && locator?.watch ? new OwnerWatch(locator, signal) : undefined;
       const open = (route: Route): AsyncIterable<Uint8Array> => {
         const { channel } = route;
-        const options = { timeoutMs: deadlineMs - clock.monotonicMs(), signal, metadata, isRepeatable };
+        const leftMs = startMs + timeoutMs - clock.monotonicMs();
         const { bytes } = args.sendTo(contracts.ofServer(channel));
+        const options = { timeoutMs: leftMs, signal: watch?.start(route) ?? signal, metadata, isRepeatable };
         routes.push(route);
         request.onSend?.(route.address);
         channel.expectResponse();
@@ -244,10 +237,13 @@ export class ServiceCalls implements ServiceCaller {
           ? channel.bidirectionalStream(service, method, bytes, source.encode(args), options)
           : channel.stream(service, method, bytes, options);
       };
-      const attempts = { args, routes, source };
-      const findNext = (reason: unknown) => findNextRoute(this.#options, attempts, reason);
-      const toCallerError = (thrown: unknown): unknown =>
-        source ? source.toCallerError(thrown) : toServiceError(thrown, call, isRepeatable);
+      const findNext = (reason: unknown) =>
+        findNextRoute(this.#options, attempts, watch?.finish(reason) ?? reason);
+      const toCallerError = (thrown: unknown): unknown => {
+        const reason = watch?.finish(thrown) ?? thrown;
+        if (hasCode(reason, 'Unavailable')) locator?.doubt?.(routes.at(-1)!.address);
+        return source ? source.toCallerError(reason) : toServiceError(reason, call, isRepeatable);
+      };
       return new RoutedStream({ first, open, findNext, decode, toCallerError });
     } catch (thrown) {
       request.options.signal?.throwIfAborted();
@@ -257,13 +253,18 @@ export class ServiceCalls implements ServiceCaller {
 
   #findConnected(call: ServiceCall): Route | undefined {
     const { locator, nodes } = this.#options;
-    if (locator) return nodes.findConnected(locator.getAddress());
+    if (locator) return locator.watch ? findOwner(locator, nodes) : nodes.findConnected(locator.getAddress());
     // Built-in services report on the node that runs them, so only call the configured addresses.
     return nodes.findForService(isBuiltInService(getServiceName(call)) ? 'configured' : 'all');
   }
 
-  #connect(call: ServiceCall, options: CallOptions): Promise<Route> {
+  #connect(attempts: Attempts): Promise<Route> {
     const { clock, locator, nodes } = this.#options;
+    if (locator?.watch) return searchOwner(this.#options, attempts);
+    const {
+      call,
+      request: { options },
+    } = attempts;
     const address = locator?.getAddress();
     const createTimeoutError = (): DecoraftError =>
       new DecoraftError(
@@ -507,18 +508,19 @@ class ServiceStream implements AsyncIterator<unknown, undefined> {
  * A call with a single result, from its first attempt until it settles. Receives the response from the
  * channel, so it needs no promise besides the user's.
  */
-class UnaryCall implements Resolvers<Uint8Array> {
+class UnaryCall implements Resolvers<Uint8Array>, Attempts {
+  readonly call: ServiceCall;
+  readonly request: ClientRequest;
+  readonly source: ArgumentStream | undefined;
+  readonly args: CallArguments;
+  readonly routes: Route[] = [];
+  readonly startMs: number;
   readonly #options: ServiceCallsOptions;
-  readonly #call: ServiceCall;
-  readonly #request: ClientRequest;
   readonly #resolvers: Resolvers;
   /** Aborts when the connection's user or cluster changes: see `Epoch.ended`. */
   readonly #reset: AbortSignal;
-  readonly #source: ArgumentStream | undefined;
-  readonly #args: CallArguments;
   readonly #ids: ReturnType<typeof getServiceIds>;
   readonly #deadlineMs: number;
-  readonly #routes: Route[] = [];
 
   /** @throws DecoraftError `InvalidArgument` */
   constructor(
@@ -529,31 +531,36 @@ class UnaryCall implements Resolvers<Uint8Array> {
     reset: AbortSignal,
   ) {
     this.#options = options;
-    this.#call = call;
-    this.#request = request;
+    this.call = call;
+    this.request = request;
     this.#resolvers = resolvers;
     this.#reset = reset;
-    this.#source = createSource(options, call, request, reset);
-    this.#args = encodeArguments(call, request);
+    this.source = createSource(options, call, request, reset);
+    this.args = encodeArguments(call, request);
     this.#ids = getServiceIds(call);
     // Sending a stream may take any length of time.
-    const { timeoutMs = this.#source || call.hasNoTimeLimit ? Infinity : DEFAULT_TIMEOUT_MS } =
+    const { timeoutMs = this.source || call.hasNoTimeLimit ? Infinity : DEFAULT_TIMEOUT_MS } =
       request.options;
-    this.#deadlineMs = options.clock.monotonicMs() + timeoutMs;
+    this.startMs = options.clock.monotonicMs();
+    this.#deadlineMs = this.startMs + timeoutMs;
+  }
+
+  get signal(): AbortSignal | undefined {
+    return this.request.options.signal;
   }
 
   /** Makes an attempt. Never throws. */
   send(route: Route): void {
-    const { metadata, signal } = this.#request.options;
+    const { metadata, signal } = this.request.options;
     const options = { timeoutMs: this.#deadlineMs - this.#options.clock.monotonicMs(), signal, metadata };
     const { method, service } = this.#ids;
-    this.#routes.push(route);
+    this.routes.push(route);
     try {
       this.#reset.throwIfAborted();
-      this.#request.onSend?.(route.address);
-      const args = this.#args.sendTo(this.#options.contracts.ofServer(route.channel));
+      this.request.onSend?.(route.address);
+      const args = this.args.sendTo(this.#options.contracts.ofServer(route.channel));
       route.channel.expectResponse();
-      route.channel.start(service, method, args.bytes, options, this, this.#source?.encode(args));
+      route.channel.start(service, method, args.bytes, options, this, this.source?.encode(args));
     } catch (thrown) {
       this.fail(thrown);
     }
@@ -572,20 +579,24 @@ class UnaryCall implements Resolvers<Uint8Array> {
   }
 
   fail(thrown: unknown): void {
-    const { signal } = this.#request.options;
+    const { signal } = this.request.options;
     if (signal?.aborted) return this.#resolvers.reject(signal.reason);
-    const error = this.#source ? this.#source.toCallerError(thrown) : toServiceError(thrown, this.#call);
+    const error = this.source ? this.source.toCallerError(thrown) : toServiceError(thrown, this.call);
     this.#resolvers.reject(error);
   }
 
   /** Repeats a call that had no effect: see {@link findNextRoute}. Otherwise rejects with `reason`. */
   async #repeat(reason: unknown): Promise<void> {
-    const attempts = { args: this.#args, routes: this.#routes, source: this.#source };
-    this.send(await findNextRoute(this.#options, attempts, reason));
+    this.send(await findNextRoute(this.#options, this, reason));
   }
 }
 
 interface Attempts {
+  readonly call: ServiceCall;
+  readonly request: ClientRequest;
+  /** The monotonic time from which the call's time limit counts. */
+  readonly startMs: number;
+  readonly signal: AbortSignal | undefined;
   readonly args: CallArguments;
   /** The routes of all attempts so far. */
   readonly routes: readonly Route[];
@@ -597,11 +608,19 @@ interface Attempts {
  * to the node's contract, or another node. Otherwise throws `reason`.
  */
 async function findNextRoute(
-  { locator, nodes }: ServiceCallsOptions,
-  { args, routes, source }: Attempts,
+  options: ServiceCallsOptions,
+  attempts: Attempts,
   reason: unknown,
 ): Promise<Route> {
+  const { locator, nodes } = options;
+  const { args, request, routes, source } = attempts;
   const error = DecoraftError.from(reason);
+  // A lost server and one that is not the owner both cause this code.
+  if (locator?.watch && error.code === 'Unavailable') {
+    locator.doubt?.(routes.at(-1)!.address);
+    const isHarmless = request.kind === 'subscription' || !(error.mayHaveHappened || source?.isRead);
+    if (isHarmless) return searchOwner(options, attempts, error);
+  }
   // Never repeat a method that may have run, even if the error is a refusal: it may come from a nested call.
   if (error.mayHaveHappened) throw reason;
   const isAdapted = args.adapt(error);
@@ -613,6 +632,23 @@ async function findNextRoute(
   const other = mayMove && (await nodes.toOtherService(routes.map((route) => route.address)));
   if (!other) throw reason;
   return other;
+}
+
+function searchOwner(
+  ports: ServiceCallsOptions,
+  attempts: Attempts,
+  lastRefusal?: DecoraftError,
+): Promise<Route> {
+  const { call, request, routes, signal, startMs } = attempts;
+  const problem = `${describeCall(call)}: no owner reachable ${describeTimeLimit(request.options)}`;
+  const deadlineMs = startMs + (request.options.timeoutMs ?? DEFAULT_TIMEOUT_MS);
+  return reachOwner(ports.locator!, ports, {
+    deadlineMs,
+    lastRefusal,
+    problem,
+    refusalCount: routes.length,
+    signal,
+  });
 }
 
 function encodeArguments(call: ServiceCall, { args }: ClientRequest): CallArguments {

@@ -1,5 +1,5 @@
 /** Feeds a subscription from a service's stream. Ends the subscription rather than deliver late events. */
-import { amendError, DecoraftError, onAbort, sleep, type StopListening, withTimeout } from '../base/index.js';
+import { amendError, DecoraftError, onAbort, sleep, withTimeout } from '../base/index.js';
 import {
   createSlowSubscriberError,
   decodeEventBatch,
@@ -16,7 +16,7 @@ import {
   reportListenerError,
   type SubscriptionFeed,
 } from './events/subscription.js';
-import type { ServerLocator, ServiceCallsOptions } from './service-calls.js';
+import type { ServiceCallsOptions } from './service-calls.js';
 
 /** A placeholder: each subscription to a service has its own stream, and so needs no ID. */
 const NO_ID = 0 as SubscriptionId;
@@ -26,7 +26,7 @@ const MAX_DRIFT = 0.001;
 /** Caps the measured latency of the first batch, in case this process stalled before reading it. */
 const MAX_LATENCY_MS = 1_000;
 
-interface EventFeedOptions extends Pick<ServiceCallsOptions, 'clock' | 'closed' | 'cluster' | 'locator'> {
+interface EventFeedOptions extends Pick<ServiceCallsOptions, 'clock' | 'closed' | 'cluster'> {
   /** Names the event in errors: `rooms.onMoved`. */
   readonly what: string;
   readonly signal: AbortSignal | undefined;
@@ -73,11 +73,10 @@ export class EventFeed implements SubscriptionFeed {
 
   /** Resolves when the server has confirmed the subscription. After a rejection, an interceptor may call it again. */
   async start({ open, reset, timeoutMs }: Attempt): Promise<void> {
-    const { clock, closed, locator, what } = this.#options;
+    const { clock, closed, what } = this.#options;
     const { subscription } = this;
     const ended = new AbortController();
     const removeListeners = [
-      watchAddress(locator, () => subscription.end(createMovedError(what))),
       onAbort(closed, () => subscription.endWithConnection()),
       onAbort(reset, () => subscription.end(reset.reason as DecoraftError)),
     ];
@@ -174,22 +173,4 @@ export class EventFeed implements SubscriptionFeed {
     this.subscription.end(error);
     return error;
   }
-}
-
-/** Calls `onMoved` once the locator has another address than now, or none. */
-function watchAddress(locator: ServerLocator | undefined, onMoved: () => void): StopListening {
-  if (!locator?.watch) return () => undefined;
-  const address = locator.getAddress();
-  return locator.watch(() => {
-    try {
-      if (locator.getAddress() === address) return;
-    } catch {
-      // No server counts as a move. The next attempt to subscribe reports this error.
-    }
-    onMoved();
-  });
-}
-
-function createMovedError(what: string): DecoraftError {
-  return new DecoraftError('Unavailable', `${what}: the key has moved to another server; subscribe again`);
 }

@@ -5,6 +5,7 @@ import {
   type Clock,
   type DecoraftError,
   type Resolvers,
+  type StopListening,
 } from '../base/index.js';
 import type { Dialer } from './connection.js';
 import type { ClientCredentials } from './credentials.js';
@@ -227,6 +228,13 @@ export interface Channel {
    * @internal
    */
   readonly isUnresponsive: boolean;
+  /**
+   * Calls `listener` twice a second while the channel {@link isUnresponsive}. Until the last listener is removed, the
+   * channel sends a ping after each second without a message, so a silence is noticed after two seconds.
+   *
+   * @internal
+   */
+  onSilence(listener: () => void): StopListening;
   /**
    * The monotonic time from which the server may have closed the connection, because this side has sent nothing for
    * too long, or its token has expired. A process that was frozen may make a call before it has read that close.

@@ -6,6 +6,7 @@ import {
   getErrorMessageWithoutCode,
   MalformedBytes,
   type Resolvers,
+  type StopListening,
   type Timer,
 } from '../base/index.js';
 import {
@@ -44,11 +45,10 @@ import {
 import type { RpcLimits } from './limits.js';
 import { isPart, PartJoiner } from './parts.js';
 import { PulseWatch } from './pulses.js';
+import { MIN_SILENCE_MS, SilenceWatch } from './silence-watch.js';
 import { decodeValue } from './values.js';
 
 const MIN_RENEWAL_DELAY_MS = 250;
-/** The server only counts as silent after this time without a message. */
-const MIN_SILENCE_MS = 1_000;
 
 interface ChannelLoad {
   readonly callCount: number;
@@ -110,6 +110,7 @@ export class ClientChannel implements Channel, ChannelLoad {
   /** Whether {@link expectResponse} was called since the last message. */
   #expectsResponse = false;
   #responseTimer: Timer | undefined;
+  #silence: SilenceWatch | undefined;
   #streamCount = 0;
   readonly #backpressure: WriteBackpressure;
   /** Whether the server accepts no new requests. */
@@ -300,6 +301,16 @@ export class ClientChannel implements Channel, ChannelLoad {
       this.#responseTimer = undefined;
       if (this.#expectsResponse) this.#ping();
     });
+  }
+
+  onSilence(listener: () => void): StopListening {
+    this.#silence ??= new SilenceWatch({
+      clock: this.#clock,
+      getReceivedMs: () => this.#receivedMs,
+      isUnresponsive: () => this.isUnresponsive,
+      ping: () => this.#ping(),
+    });
+    return this.#silence.add(listener);
   }
 
   probe(): Probe {

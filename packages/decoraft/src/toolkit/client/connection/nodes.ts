@@ -423,6 +423,12 @@ export class NodeRouter {
     return this.#limitAttempt(Promise.any(others.map((address) => this.to(address)))).catch(() => undefined);
   }
 
+  /** Connects to a server that is known to run now, without the backoff of earlier failures. */
+  dialNow(address: string): void {
+    this.#connectInBackground(address);
+    this.#pool.skipBackoff(address);
+  }
+
   async to(address: string, signal?: AbortSignal): Promise<Route> {
     const channel = this.#pool.peek(address) ?? (await this.#pool.channel(address, signal ? { signal } : {}));
     this.#unreachableSinceMs.delete(address);
