@@ -1,7 +1,7 @@
 import { ByteWriter, type Clock, DecoraftError, scheduleWrite, type Timer } from '../base/index.js';
 import type { BufferPool } from './buffer-pool.js';
 import type { DialCredentials } from './credentials.js';
-import type { FrameCounter, FrameSink } from './frames.js';
+import { encodeItemHeader, type FrameCounter, type FrameSink } from './frames.js';
 import type { RpcLimits } from './limits.js';
 import { PartSender } from './parts.js';
 import type { Seat } from './security/seats.js';
@@ -36,6 +36,13 @@ export interface Connection {
    * @param onWritten Called at most once, when the transport no longer refers to the message.
    */
   send(message: Uint8Array, onWritten?: () => void): void;
+  /**
+   * Like {@link send}, for a message of two pieces with at most the size of a part, while {@link socket} is corked. The
+   * body is not copied, and may be sent on many connections.
+   *
+   * @internal
+   */
+  sendJoined?(head: Uint8Array, body: Uint8Array): void;
   /**
    * Closes the connection after everything sent before. Repeated calls are ignored. `closed` follows within
    * the close timeout of the limits.
@@ -279,6 +286,15 @@ export class FrameBatcher implements FrameSink {
     this.#batch = undefined;
     this.#flushCount += 1;
     (this.#parts ?? this.#connection).send(batch.finish(), this.#connection.buffers?.prepareReturn(batch));
+    this.#onFlushed();
+  }
+
+  /** Sends an item at once, without a copy of its payload, which must never change. */
+  sendShared(requestId: number, payload: Uint8Array): void {
+    if (!this.#parts) return;
+    this.send();
+    this.#flushCount += 1;
+    this.#parts?.sendShared(encodeItemHeader(this.sent, requestId, payload.length), payload);
     this.#onFlushed();
   }
 

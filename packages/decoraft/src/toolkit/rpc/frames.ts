@@ -168,6 +168,12 @@ export function writePayload(
   writeHeader(sink, kind, requestId, payload.length).raw(payload);
 }
 
+/** Returns the bytes that precede the payload of an item, for a sender that does not copy the payload. */
+export function encodeItemHeader(sent: FrameCounter, requestId: number, payloadBytes: number): Uint8Array {
+  const sink = { sent, reserve: () => new ByteWriter(FRAME_OVERHEAD_BYTES) };
+  return writeHeader(sink, 'item', requestId, payloadBytes).finish();
+}
+
 export function writeCredit(sink: FrameSink, requestId: number, bytes: number): void {
   writeHeader(sink, 'credit', requestId, 4).u32(bytes);
 }

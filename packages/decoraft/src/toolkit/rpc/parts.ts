@@ -30,9 +30,11 @@ function needsParts(message: Uint8Array): boolean {
 }
 
 interface QueuedMessage {
+  /** Precedes a `message` that other connections also send, and that is therefore not copied. */
+  readonly head: Uint8Array | undefined;
   readonly message: Uint8Array;
   readonly onWritten: (() => void) | undefined;
-  /** The bytes before it have been passed to the connection. */
+  /** The bytes before it, with those of the head, have been passed to the connection. */
   offset: number;
 }
 
@@ -66,8 +68,16 @@ export class PartSender {
   send(message: Uint8Array, onWritten?: () => void): void {
     const isBulk = message.length > PART_BYTES ? needsParts(message) : fillsPart(message.length);
     if (this.#queuedBytes === 0 && !isBulk) return this.#connection.send(message, onWritten);
-    this.#queue.add({ message, onWritten, offset: 0 });
+    this.#queue.add({ head: undefined, message, onWritten, offset: 0 });
     this.#queuedBytes += message.length;
+    this.sendQueued();
+  }
+
+  /** Sends a numbered frame from its header and a payload that never changes. */
+  sendShared(head: Uint8Array, payload: Uint8Array): void {
+    if (!this.#connection.sendJoined) return this.send(concatBytes([head, payload]));
+    this.#queue.add({ head, message: payload, onWritten: undefined, offset: 0 });
+    this.#queuedBytes += head.length + payload.length;
     this.sendQueued();
   }
 
@@ -77,7 +87,9 @@ export class PartSender {
     this.#connection.socket?.cork();
     for (let next = this.#queue.first; next; next = this.#queue.first) {
       if (this.#connection.bufferedBytes > windowBytes) break;
-      if (needsParts(next.message)) {
+      if (next.head) {
+        this.#sendSharedPart(next, next.head);
+      } else if (needsParts(next.message)) {
         this.#sendPart(next);
       } else {
         this.#queue.shift();
@@ -94,8 +106,7 @@ export class PartSender {
     const content = message.subarray(offset, offset + CONTENT_BYTES);
     const bytes = HEADER_BYTES + content.length;
     const writer = buffers?.take(bytes) ?? new ByteWriter(bytes);
-    writer.u32(bytes - LENGTH_BYTES).u8(PART_KIND);
-    writer.u32(message.length).u32(offset).raw(content);
+    writePartHeader(writer, content.length, message.length, offset).raw(content);
     queued.offset += content.length;
     this.#queuedBytes -= content.length;
     this.#connection.send(writer.finish(), buffers?.prepareReturn(writer));
@@ -103,6 +114,34 @@ export class PartSender {
     this.#queue.shift();
     onWritten?.();
   }
+
+  #sendSharedPart(queued: QueuedMessage, head: Uint8Array): void {
+    const { message, offset } = queued;
+    const totalBytes = head.length + message.length;
+    const isWhole = totalBytes <= PART_BYTES;
+    const end = isWhole ? totalBytes : Math.min(offset + CONTENT_BYTES, totalBytes);
+    const writer = new ByteWriter(HEADER_BYTES + head.length);
+    if (!isWhole) writePartHeader(writer, end - offset, totalBytes, offset);
+    if (offset === 0) writer.raw(head);
+    queued.offset = end;
+    this.#queuedBytes -= end - offset;
+    if (end === totalBytes) this.#queue.shift();
+    const body = message.subarray(Math.max(0, offset - head.length), end - head.length);
+    this.#connection.sendJoined!(writer.finish(), body);
+  }
+}
+
+function writePartHeader(
+  writer: ByteWriter,
+  contentBytes: number,
+  totalBytes: number,
+  offset: number,
+): ByteWriter {
+  return writer
+    .u32(HEADER_BYTES - LENGTH_BYTES + contentBytes)
+    .u8(PART_KIND)
+    .u32(totalBytes)
+    .u32(offset);
 }
 
 /** Joins the parts that arrive on one connection. Takes memory only for bytes that have arrived. */

@@ -30,17 +30,28 @@ export class ShortFrames {
 
   /** Returns false if `ws` must send the message. */
   trySend(message: Uint8Array, onWritten: (() => void) | undefined): boolean {
-    const { length } = message;
-    if (length > MAX_BYTES || this.#webSocket.readyState !== WebSocket.OPEN) return false;
+    if (message.length > MAX_BYTES || this.#webSocket.readyState !== WebSocket.OPEN) return false;
+    this.#socket.write(this.#createFrame(message, message.length), onWritten);
+    return true;
+  }
+
+  /** Writes one message of less than 64 KiB from two pieces. Only the head is copied. The socket must be corked. */
+  sendJoined(head: Uint8Array, body: Uint8Array, onWritten: () => void): void {
+    if (this.#webSocket.readyState !== WebSocket.OPEN) return;
+    this.#socket.write(this.#createFrame(head, head.length + body.length));
+    this.#socket.write(body, onWritten);
+  }
+
+  /** Returns the header for a message of this length, followed by the start of the message. */
+  #createFrame(start: Uint8Array, length: number): Buffer {
     const maskAt = length < LENGTH_FOLLOWS ? 2 : 4;
     const messageAt = this.#isMasked ? maskAt + MASK_BYTES : maskAt;
-    const frame = Buffer.allocUnsafe(messageAt + length);
+    const frame = Buffer.allocUnsafe(messageAt + start.length);
     frame[0] = FINAL_BINARY;
     frame[1] = Math.min(length, LENGTH_FOLLOWS) | (this.#isMasked ? MASKED : 0);
     if (length >= LENGTH_FOLLOWS) frame.writeUInt16BE(length, 2);
     if (this.#isMasked) frame.writeInt32LE(0, maskAt);
-    frame.set(message, messageAt);
-    this.#socket.write(frame, onWritten);
-    return true;
+    frame.set(start, messageAt);
+    return frame;
   }
 }

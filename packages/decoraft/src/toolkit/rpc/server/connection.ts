@@ -43,6 +43,8 @@ import { compact } from './streams.js';
 /** Large results for a backend's users may fill this share of `maxBufferedBytes`. Small results get the rest. */
 const USERS_BUFFER_SHARE = 0.75;
 const SMALL_RESULT_BYTES = 8_192;
+/** A shared item up to this size is copied, so that it is written together with other frames. */
+const MAX_COPIED_BYTES = 4_000;
 
 /** A payload is copied if the rest of its buffer is larger than this: see {@link detach}. */
 const MAX_RETAINED_BYTES = 1_024;
@@ -104,8 +106,12 @@ export class ResponseWriter {
     return writer;
   }
 
-  /** Sends a payload. Throws if it is not a Uint8Array or too large for the client. */
-  send(kind: 'reply' | 'item', requestId: number, payload: unknown): void {
+  /**
+   * Sends a payload. Throws if it is not a Uint8Array or too large for the client.
+   *
+   * @param isShared Whether it is an item that other connections also send, and that never changes.
+   */
+  send(kind: 'reply' | 'item', requestId: number, payload: unknown, isShared = false): void {
     if (!(payload instanceof Uint8Array)) throw new TypeError('a handler must return Uint8Array');
     if (payload.length > this.#maxPayloadBytes) {
       throw new DecoraftError(
@@ -122,6 +128,7 @@ export class ResponseWriter {
       const message = `the backend's connection has no room for a result of ${payload.length} bytes; retry later`;
       throw new DecoraftError('Overloaded', message);
     }
+    if (isShared && payload.length > MAX_COPIED_BYTES) return this.#sink.sendShared(requestId, payload);
     writePayload(this.#sink, kind, requestId, payload);
     // The current message has no room for another frame. Send it now, so the next connection can reuse its buffers.
     if (payload.length > SMALL_RESULT_BYTES) this.#sink.send();

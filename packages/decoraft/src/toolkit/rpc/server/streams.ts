@@ -207,7 +207,7 @@ async function respondWithStream(
   const holder = open.call.pass.account?.holder;
   let lastItemBytes = 0;
   const send = (item: Uint8Array): void => {
-    responses.send('item', requestId, item);
+    responses.send('item', requestId, item, method.subscription !== undefined);
     open.counts.sentItems += 1;
     // A method that schedules its own items pushes them, so other users may have caused them.
     if (method.scheduling) return;

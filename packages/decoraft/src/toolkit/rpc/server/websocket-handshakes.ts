@@ -234,6 +234,11 @@ class AcceptedWebSocket implements AcceptedConnection {
     });
   }
 
+  sendJoined(head: Uint8Array, body: Uint8Array): void {
+    if (this.#shortFrames) this.#shortFrames.sendJoined(head, body, this.#onDrained);
+    else this.send(Buffer.concat([head, body]));
+  }
+
   close(code: number, reason: string): void {
     this.#webSocket.close(code, truncateCloseReason(reason));
   }
