@@ -67,7 +67,7 @@ export const EFFECT_METHODS = toSet('cancel declareOwner destroy schedule schedu
 
 /** The built-in functions that change nothing, and return a primitive or a new object. */
 export const COPYING_FUNCTIONS = toPattern(`BigInt Boolean Number String isFinite isNaN parseFloat parseInt
-  structuredClone (?:de|en)codeURIComponent Math\\.[a-z]\\w* Number\\.(?:is|parse)\\w+ Date\\.(?:now|parse|UTC)
+  structuredClone crypto\\.randomUUID (?:de|en)codeURIComponent Math\\.[a-z]\\w* Number\\.(?:is|parse)\\w+ Date\\.(?:now|parse|UTC)
   Array\\.(?:from|isArray) JSON\\.stringify (?:Map|Object)\\.groupBy Object\\.(?:entries|fromEntries|hasOwn|is|keys|values)`);
 
 /** The other built-in functions. The compiler and `modules/guards.ts` add those that start with `_` or `$`. */

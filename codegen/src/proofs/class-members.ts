@@ -33,30 +33,33 @@ export class ClassMembers {
   }
 }
 
+const decoratorTexts = new WeakMap<ts.Node, readonly string[]>();
+
 /** Whether a member has a decorator of the user, which may replace it. */
 export function hasForeignDecorator(member: Member): boolean {
   const name = getName(member);
   const statement = ts.findAncestor(member.parent, ts.isFunctionLike)!;
   // The compiler writes `_name_dec = [decorators]`, or `__decorateClass([decorators], prototype, "name", 1)`.
-  return listOwnNodes(statement).some((list) => {
-    if (!ts.isArrayLiteralExpression(list) || !list.getText().includes('$$module.decorator(')) return false;
-    const text = list.parent.getText();
-    return text.startsWith(`_${name}_dec`) || text.includes(`.prototype, "${name}"`);
-  });
+  const texts = decoratorTexts.getOrInsertComputed(statement, () =>
+    listOwnNodes(statement)
+      .filter((list) => ts.isArrayLiteralExpression(list) && list.getText().includes('$$module.decorator('))
+      .map((list) => list.parent.getText()),
+  );
+  return texts.some((text) => text.startsWith(`_${name}_dec`) || text.includes(`.prototype, "${name}"`));
 }
 
 /**
  * With standard decorators, the compiler turns `this.#name(…)` into `__privateMethod(this, _, name_fn).call(this, …)`,
- * and assigns that variable after the class. Returns the function of such a call.
+ * and assigns that variable after the class. Returns the function of such a call, unless a decorator assigns another.
  */
 export function findCompiledPrivateMethod(call: ts.CallExpression): ts.FunctionExpression | undefined {
   const [, variable] = /^__privateMethod\(this, \w+, ([\w$]+)\)\.call\(this\b/.exec(call.getText()) ?? [];
   if (!variable || !call.expression.getText().endsWith(`${variable}).call`)) return undefined;
   const statement = ts.findAncestor(call, ({ parent }) => ts.isSourceFile(parent.parent.parent))!;
-  const assignment = listOwnNodes(statement)
+  const [assignment, replacement] = listOwnNodes(statement)
     .filter(ts.isBinaryExpression)
-    .find(({ left }) => left.getText() === variable);
+    .filter(({ left }) => left.getText() === variable);
   const value =
     assignment && [unwrap(assignment.right), ...listOwnNodes(assignment.right)].find(ts.isFunctionLike);
-  return value && ts.isFunctionExpression(value) ? value : undefined;
+  return value && !replacement && ts.isFunctionExpression(value) ? value : undefined;
 }

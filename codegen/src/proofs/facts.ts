@@ -1,3 +1,4 @@
+import type { MethodProof } from 'decoraft/internal/protocol';
 import type { ts } from 'ts-morph';
 
 /** The reason why a method has no proof. Ends the reading of that method. */
@@ -24,8 +25,8 @@ export interface Assignment {
 export class Facts {
   /** See `MethodProof.members`. */
   readonly members = new Map<string, number>();
-  /** The top-level variables that it reads, apart from functions and classes: their names, by their modules. */
-  readonly constants = new Map<string, Set<string>>();
+  /** See `MethodProof.constants`. By module and name. */
+  readonly constants = new Map<string, NonNullable<MethodProof['constants']>[number]>();
   /** The expressions whose objects it changes. */
   readonly changed: ts.Node[] = [];
   /** The fields that it assigns, by name. */

@@ -68,9 +68,7 @@ export function proveClasses(
 
 /** @throws {@link Obstacle} For a query that may write. */
 function prove(code: ReleasedCode, facts: Facts, { kind, takesOnlyPrimitives }: ProvedMethod): MethodProof {
-  const constants = [...facts.constants].flatMap(([module, names]) =>
-    Array.from(names, (name) => [module, name] as const),
-  );
+  const constants = [...facts.constants.values()];
   const proof = { members: Object.fromEntries(facts.members), ...(constants.length > 0 && { constants }) };
   const changed = facts.changed.filter((node) => !isNewValue(code, facts, node));
   const disguise = findDisguisedFunction(code, facts);

@@ -25,7 +25,7 @@ import {
   type Member,
 } from './class-members.js';
 import { Facts, Obstacle } from './facts.js';
-import { findConstantValue, type ReleasedCode, unwrap } from './released-code.js';
+import { findConstantValue, type Meaning, type ReleasedCode, unwrap } from './released-code.js';
 import { findOwnerOfThis, isAssignment, isThis } from './values.js';
 
 /** @throws {@link Obstacle} At the first operation that is not allowed. */
@@ -97,15 +97,21 @@ class MethodReader {
     this.#facts.mayHoldFunction ||= name === undefined || mayNameFunction(name);
   }
 
+  #use(meaning: Meaning): Meaning {
+    const { variable } = meaning;
+    const hash: [number?] = 'node' in meaning ? [stableHash(meaning.node.getText())] : [];
+    if (variable) this.#facts.constants.set(String(variable), [...variable, ...hash]);
+    return meaning;
+  }
+
   #visitValue(node: ts.Node): void {
-    const meaning = this.#code.resolve(node);
-    if (meaning.kind === 'local' || (meaning.kind === 'built-in' && BUILT_IN_VALUES.test(meaning.name)))
+    const meaning = this.#use(this.#code.resolve(node));
+    if (meaning.kind === 'local' || meaning.kind === 'constant' || node.getText() === 'new.target.name')
       return;
+    if (meaning.kind === 'built-in' && BUILT_IN_VALUES.test(meaning.name)) return;
     if (meaning.kind === 'function') {
       this.#facts.mayHoldFunction = true;
       this.#functions.add(meaning.node);
-    } else if (meaning.kind === 'constant') {
-      this.#facts.constants.getOrInsert(meaning.module, new Set()).add(meaning.name);
     } else if (meaning.kind !== 'computed' || !ts.isPropertyAccessExpression(node)) {
       throw new Obstacle(node, 'uses a value that the proof cannot follow');
     } else if (this.#isMachine(node.expression)) {
@@ -196,7 +202,7 @@ class MethodReader {
 
   #visitCall(call: ts.CallExpression): void {
     const callee = unwrap(call.expression);
-    const meaning = this.#code.resolve(callee);
+    const meaning = this.#use(this.#code.resolve(callee));
     const compiled = findCompiledPrivateMethod(call);
     if (compiled && this.#isMachine(call.arguments[0]!)) {
       this.#followMethod(compiled, call);
@@ -271,7 +277,7 @@ class MethodReader {
     const position = CALLBACK_POSITIONS.get(name);
     for (const [at, argument] of call.arguments.entries()) {
       if (position !== undefined && ts.isSpreadElement(argument)) throw createUnknownCall(argument);
-      const meaning = this.#code.resolve(argument);
+      const meaning = this.#use(this.#code.resolve(argument));
       if (at !== position || argument.kind === ts.SyntaxKind.NullKeyword) this.#visit(argument);
       else if (meaning.kind === 'function')
         this.#follow(meaning.node, argument === meaning.node ? undefined : argument);
@@ -303,7 +309,7 @@ class MethodReader {
   }
 
   #visitNew(node: ts.NewExpression): void {
-    const type = this.#code.resolve(node.expression);
+    const type = this.#use(this.#code.resolve(node.expression));
     if (type.kind === 'class') this.#followErrorClass(type.node, node);
     else this.#assertBuiltInClass(node.expression);
     node.arguments?.forEach(this.#visit);
@@ -316,15 +322,16 @@ class MethodReader {
       throw new Obstacle(node, 'uses a class that the proof cannot follow');
   }
 
-  /** Accepts a class that only has a constructor and fields, and that no decorator or function has replaced. */
+  /** Accepts a class that only has fields and a constructor that returns nothing, and that no call has changed. */
   #followErrorClass(type: ts.ClassLikeDeclaration, use: ts.Node): void {
-    const base = this.#code.findBase(type);
+    const base = this.#use(this.#code.findBase(type));
     const members = type.members.filter(
       (member) => !isStatic(member) && !ts.isClassStaticBlockDeclaration(member),
     );
     const calls = listOwnNodes(ts.findAncestor(type, ts.isFunctionLike)!).filter(ts.isCallExpression);
     const isPlain =
       members.every((member) => ts.isConstructorDeclaration(member) || ts.isPropertyDeclaration(member)) &&
+      !members.some((member) => /\breturn\b/.test(member.getText())) &&
       calls.every(({ expression }) => /^__(?:name|publicField)$/.test(expression.getText())) &&
       (base.kind === 'class' || (base.kind === 'built-in' && ERROR_CLASSES.test(base.name)));
     if (!isPlain) throw new Obstacle(use, 'uses a class that the proof cannot follow');

@@ -7,20 +7,22 @@ import { isConstant } from '../modules/statements.js';
 import { listOwnNodes } from '../modules/syntax.js';
 import { createChecker } from '../modules/top-level.js';
 
-export type Meaning =
-  /** A function that no code can replace. */
-  | { readonly kind: 'function'; readonly node: ts.FunctionLikeDeclaration }
-  | { readonly kind: 'class'; readonly node: ts.ClassLikeDeclaration }
-  /** A global, an export of Decoraft or a helper of the compiler, or a member of one, such as `Math.max`. */
-  | { readonly kind: 'built-in'; readonly name: string }
-  /** Any other top-level variable of the user. */
-  | { readonly kind: 'constant'; readonly module: string; readonly name: string }
-  /** A variable or parameter of a function. */
-  | { readonly kind: 'local'; readonly symbol: ts.Symbol }
-  /** The export of a library, a namespace, or a temporary variable of the compiler. */
-  | { readonly kind: 'foreign' }
-  /** Any expression that is not a name. */
-  | { readonly kind: 'computed' };
+export type Meaning = { readonly variable?: readonly [module: string, name: string] } &
+  /** A node checks that a top-level `variable` still holds this function or class. */
+  (
+    | { readonly kind: 'function'; readonly node: ts.FunctionLikeDeclaration }
+    | { readonly kind: 'class'; readonly node: ts.ClassLikeDeclaration }
+    /** A global, an export of Decoraft or a helper of the compiler, or a member of one, such as `Math.max`. */
+    | { readonly kind: 'built-in'; readonly name: string }
+    /** Any other top-level variable of the user. */
+    | { readonly kind: 'constant' }
+    /** A variable or parameter of a function. */
+    | { readonly kind: 'local'; readonly symbol: ts.Symbol }
+    /** The export of a library, a namespace, or a temporary variable of the compiler. */
+    | { readonly kind: 'foreign' }
+    /** Any expression that is not a name. */
+    | { readonly kind: 'computed' }
+  );
 
 interface ParsedModule {
   readonly module: ModuleCode;
@@ -59,9 +61,10 @@ export class ReleasedCode {
     const [kind, , wrapper] = this.#parse(module).statements.get(toValueName(name))?.arguments ?? [];
     const nodes = wrapper ? listOwnNodes(wrapper) : [];
     const node = kind?.getText() === '"function"' && nodes.find(ts.isFunctionLike);
-    if (node) return { kind: 'function', node: node as ts.FunctionLikeDeclaration };
+    const variable = [module, name] as const;
+    if (node) return { kind: 'function', node: node as ts.FunctionLikeDeclaration, variable };
     const type = nodes.find(ts.isClassLike);
-    return type ? { kind: 'class', node: type } : { kind: 'constant', module, name };
+    return type ? { kind: 'class', node: type, variable } : { kind: 'constant', variable };
   }
 
   findBase(type: ts.ClassLikeDeclaration): Meaning {

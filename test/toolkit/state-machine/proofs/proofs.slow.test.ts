@@ -9,7 +9,7 @@ const OPTIONS: SubjectOptions = {
   before: `import { double } from './helpers.js';
 enum Level { Low, High }
 const NAME = /^t\\d+$/;
-class Refusal extends DecoraftError { constructor(readonly item) { super('NotFound', 'none'); } }`,
+class Refusal extends DecoraftError { constructor(readonly item) { super('NotFound', 'none'); this.name = new.target.name; } }`,
   members: `get first() { return this.list[0]; }
   #count(limit = this.list.slice().length) { return limit; }
   helper(item) { return item.n; }`,
@@ -51,6 +51,25 @@ describe.each([false, true])('with legacy decorators: %s', (hasLegacyDecorators)
       ['method0', expect.stringContaining('has a decorator that may replace it')],
     ]);
   });
+});
+
+it.each<[string, SubjectOptions]>([
+  [
+    'return this.#sum();',
+    {
+      before: 'const counted = (sum) => function () { this.count++; return sum.call(this); };',
+      members: '@counted #sum() { return 1; }',
+    },
+  ],
+  [
+    'return new Marked(this.item);',
+    {
+      before: `class Same extends Error { constructor(item) { super(); return item; } }
+      class Marked extends Same { n = 99; }`,
+    },
+  ],
+])('%s is not proved, because it writes', (body, options) => {
+  expect(compileSubject(toMethods('qry', [body]), options).obstacles.size).toBe(1);
 });
 
 it('an obstacle names its line, also in another file', () => {
@@ -95,6 +114,25 @@ it.each<[string, string, SubjectOptions]>([
     'a constant has a function',
     'return TOOLS.get(this.list);',
     { before: 'const TOOLS = {}; Object.assign(TOOLS, { get: (list) => list.pop() });' },
+  ],
+  ...[
+    'const TOOLS = (n) => n; TOOLS.get = (list) => list.pop();',
+    'const TOOLS = new Proxy({}, { get: () => (list) => list.pop() });',
+    'class Pattern extends RegExp { get(list) { return list.pop(); } } const TOOLS = new Pattern("a");',
+    'const TOOLS = Object.assign(new Date(0), { get: (list) => list.pop() });',
+  ].map((before): [string, string, SubjectOptions] => [before, 'return TOOLS.get(this.list);', { before }]),
+  ...[
+    'const E = Math.PI < 0 ? class extends Error {} : class extends Error { constructor(list) { super(list.pop()); } };',
+    'class E extends Error { constructor(readonly list) { super(); } } E.prototype.toString = function () { return this.list.pop(); };',
+    'class B extends Error {} class E extends B { constructor(readonly list) { super(); } } B.prototype.toString = function () { return this.list.pop(); };',
+  ].map((before): [string, string, SubjectOptions] => [before, 'return `${new E(this.list)}`;', { before }]),
+  [
+    'a function is replaced',
+    'return last(this.list);',
+    {
+      before:
+        'function last(list) {}\nexport function swap() { (last as any) = (list) => list.pop(); }\nswap();',
+    },
   ],
 ])('a node ignores the proof if %s', (_, body, options) => {
   const { load, obstacles } = compileSubject(toMethods('qry', [body]), options);

@@ -4,7 +4,7 @@
 export type Simple = undefined | null | boolean | number | string;
 
 /** Not an import: clients also run in browsers, where no value counts as flat. */
-const isProxy =
+export const isProxy =
   typeof process === 'object' ? process.getBuiltinModule?.('node:util').types.isProxy : undefined;
 
 export const isSimple = (value: unknown): value is Simple =>

@@ -88,7 +88,7 @@ export { type Brand, hash128, hash32, Hasher128, stableHash } from './hash.js';
 export { DurationHistogram } from './histogram.js';
 export { countInput, countKey, InputLimit, limitInput, VALUE_HEAP_BYTES } from './input-limits.js';
 export { compareText, Heap, SequenceMap, WaitQueue, type WaitQueueEntry } from './ordering.js';
-export { isFlat, isSimple, type Simple } from './flat.js';
+export { isFlat, isSimple, type Simple, isProxy } from './flat.js';
 export { leaveRealm, setRealmExit } from './realm-exit.js';
 export { PairMap } from './pair-map.js';
 export { parseOptions } from './parse-options.js';

@@ -60,8 +60,8 @@ export interface ClassDescription {
 export interface MethodProof {
   /** For a method or getter of the user, the `stableHash` of its text. For a field or a member of `StateMachine`, 0. */
   readonly members: Readonly<Record<string, number>>;
-  /** The top-level variables that it reads. The proof only holds if their values are data. */
-  readonly constants?: readonly (readonly [module: string, name: string])[];
+  /** The top-level variables that it uses. Each must hold data, or code with this hash and no added methods. */
+  readonly constants?: readonly (readonly [module: string, name: string, hash?: number])[];
   /** Set if a command changes no argument, and keeps none outside of the state. */
   readonly onlyStoresArguments?: true;
   /**

@@ -1,4 +1,4 @@
-import { callGuard, DecoraftError } from '../../base/index.js';
+import { callGuard, DecoraftError, isProxy } from '../../base/index.js';
 import {
   type ClassDescription,
   type MethodProof,
@@ -9,9 +9,17 @@ import type { StateMachine } from '../api/machine.js';
 import { runProbed } from '../realm/probes.js';
 import { setRealm } from '../realm/realm.js';
 import { NativeTemporal } from '../realm/temporal.js';
-import { setProofs } from '../fields/proofs.js';
+import { hashFunction, setProofs } from '../fields/proofs.js';
 import { runModule } from '../fields/source-lines.js';
-import { freezeAll, isData, isMachineClass, readContents } from './contents.js';
+import {
+  freezeAll,
+  isContainer,
+  isData,
+  isMachineClass,
+  isPrimitive,
+  listParts,
+  readContents,
+} from './contents.js';
 import { FirstEvaluation } from './first-evaluation.js';
 import { readAttachments } from './machine-classes.js';
 import { ModuleApi } from './module-api.js';
@@ -79,16 +87,31 @@ export function openProgram(released: ReleasedProgram) {
     ([module, name]) => program.getVariable(module, name).value as ReleasedClass,
   );
   for (const [at, proofs = {}] of released.proofs?.entries() ?? []) {
-    const readsOnlyData = ([, { constants = [] }]: readonly [string, MethodProof]): boolean =>
-      constants.every(([module, name]) => holdsOnlyData(program.getVariable(module, name), evaluation));
-    setProofs(classes[at]!, Object.entries(proofs).filter(readsOnlyData));
+    const holds = ([, { constants = [] }]: readonly [string, MethodProof]): boolean =>
+      constants.every(([module, name, hash]) =>
+        isAsProved(program.getVariable(module, name), evaluation, hash),
+      );
+    setProofs(classes[at]!, Object.entries(proofs).filter(holds));
   }
   return { classes, evaluation, program };
 }
 
 /** A function within a value could do anything to a stored object. Any call could add one to a kept value. */
-function holdsOnlyData(variable: Variable, { values }: FirstEvaluation): boolean {
-  return variable.lifetime !== 'kept' && readContents([values.get(variable)]).parts.every(isData);
+function isAsProved(variable: Variable, { values }: FirstEvaluation, hash: number | undefined): boolean {
+  const value = values.get(variable);
+  if (variable.lifetime === 'kept') return false;
+  if (hash === undefined) return readContents([value]).parts.every(isBareData);
+  if (typeof value !== 'function' || hashFunction(value) !== hash) return false;
+  const parts = [value, value.prototype ?? {}].flatMap(listParts);
+  return parts.every((part) => isPrimitive(part) || part === value || part === value.prototype);
+}
+
+/** Code can also hide in a proxy, in a subclass of `RegExp`, or in a property of a date. */
+function isBareData(value: unknown): boolean {
+  if (isProxy?.(value) !== false || !isData(value)) return false;
+  if (isPrimitive(value) || isContainer(value)) return true;
+  const isSubclass = Object.getPrototypeOf(value) !== Object.getPrototypeOf(structuredClone(value));
+  return !isSubclass && listParts(value as object).every(isPrimitive);
 }
 
 function evaluate(released: ReleasedProgram, evaluation: FirstEvaluation) {
