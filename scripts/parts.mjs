@@ -68,6 +68,10 @@ export const BENCHMARKS = {
     'a command with dayjs or Zod',
     'npm install --prefix bench/libraries --no-package-lock --silent && npx tsx bench/libraries/main.ts',
   ],
+  editor: [
+    'the editor example, against Hocuspocus with Redis and PostgreSQL',
+    'npm install --prefix bench/editor --no-package-lock --silent && npx tsx bench/editor/main.mjs',
+  ],
   live: ['10,000 live queries', 'npx tsx bench/live/main.ts'],
   login: ['the requests of Better Auth, with 20,000 users', 'npx tsx bench/login/main.ts'],
   loops: ['released loops, against their sources', 'npx tsx bench/containment/loops.ts'],

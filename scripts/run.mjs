@@ -24,6 +24,7 @@ const scripts = {
   demo: ['npm run demo --silent --workspace examples/scheduler'],
   agent: ['npm start --silent --workspace examples/agent --'],
   realworld: ['npm start --silent --workspace examples/realworld --'],
+  editor: ['npm start --silent --workspace examples/editor --'],
   shop: ['npm start --silent --workspace examples/shop --'],
   test: ['node scripts/test.mjs'],
   'test:all': ['node scripts/test.mjs fast faults packages'],
