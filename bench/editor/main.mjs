@@ -14,12 +14,13 @@ import { rounded } from '../support/rounded.js';
 import { startDecoraft, startHocuspocus } from './systems.mjs';
 
 const { rounds = 3 } = parseArgs({ options: { rounds: { type: 'string' } } }).values;
+/** One process runs all editors, and must keep up. */
 const LOADS = [
-  { documents: 100, editors: 5, editsPerSecond: 500 },
-  { documents: 1, editors: 200, editsPerSecond: 50 },
+  { documents: 100, editors: 5, editsPerSecond: 300 },
+  { documents: 1, editors: 200, editsPerSecond: 20 },
 ];
-const WARM_UP_MS = 5_000;
-const ROUND_MS = 10_000;
+const WARM_UP_MS = 3_000;
+const ROUND_MS = 7_000;
 
 /** Types until `durationMs` has passed, and returns the number of edits. */
 async function type(ydocs, sentMs, editsPerSecond, durationMs) {

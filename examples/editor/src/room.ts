@@ -3,7 +3,8 @@ import * as Y from 'yjs';
 import type { Sharing } from './document.machine.js';
 import type { DocumentClient } from './generated/document.client.js';
 
-const SAVE_DELAY_MS = 500;
+/** All rooms save at the same moments, so that the nodes write their commands together. */
+const SAVE_INTERVAL_MS = 1_000;
 /** A document must fit into one row. */
 const MAX_BYTES = 1_000_000;
 
@@ -48,14 +49,16 @@ export class Room {
     return this.#log !== undefined && this.#sharing.editors.has(user);
   }
 
-  /** Resolves when the update is durable. One command stores all updates of half a second. */
+  /** Resolves when the update is durable. One command stores all updates of an interval. */
   save(update: Uint8Array): Promise<unknown> {
     if (this.#log!.bytes + update.length > MAX_BYTES)
       throw new DecoraftError('InvalidArgument', 'the document is full');
     Y.applyUpdate(this.ydoc, update);
     this.#log!.bytes += update.length;
     if (this.#unsaved.push(update) > 1) return this.#saved;
-    const delay = new Promise((resolve) => setTimeout(resolve, SAVE_DELAY_MS));
+    const delay = new Promise((resolve) =>
+      setTimeout(resolve, SAVE_INTERVAL_MS - (Date.now() % SAVE_INTERVAL_MS)),
+    );
     this.#saved = Promise.all([this.#saved, delay]).then(() => this.#append());
     this.#saved.catch(this.#fail);
     return this.#saved;
