@@ -71,6 +71,9 @@ async function measure({ open, pids }, { documents, editors, editsPerSecond }, r
   return { ...cpu, 'median delay, ms': quantile(delaysMs, 0.5), 'p99 delay, ms': quantile(delaysMs, 0.99) };
 }
 
+const toMedians = (rows) =>
+  Object.fromEntries(Object.keys(rows[0]).map((key) => [key, median(rows.map((row) => row[key]))]));
+
 installPostgres(import.meta.dirname);
 const rig = new Rig();
 const systems = [await startDecoraft(rig), await startHocuspocus(rig)];
@@ -78,8 +81,6 @@ for (const load of LOADS) {
   const results = systems.map(() => []);
   for (let round = 0; round < Number(rounds); round++)
     for (const [at, system] of systems.entries()) results[at].push(await measure(system, load, round));
-  const toMedians = (rows) =>
-    Object.fromEntries(Object.keys(rows[0]).map((key) => [key, median(rows.map((row) => row[key]))]));
   console.log(
     `${load.documents} documents with ${load.editors} editors each, ${load.editsPerSecond} edits a second`,
   );

@@ -12,7 +12,7 @@ import { startPostgres } from '../application/postgres.js';
 const getPort = (address) => address.split(':')[1];
 
 export async function startDecoraft(rig) {
-  const addresses = Object.values(await freePeers([...'abc12']));
+  const addresses = Object.values(await freePeers('abc12'.split('')));
   const processes = new Processes(addresses.slice(0, 3), 'http://127.0.0.1');
   process.on('exit', () => processes.kill());
   await processes.startNodes(join(rig.directory, 'nodes'));
@@ -34,7 +34,7 @@ export async function startDecoraft(rig) {
 }
 
 export async function startHocuspocus(rig) {
-  const [redis, ...servers] = Object.values(await freePeers([...'r12']));
+  const [redis, ...servers] = Object.values(await freePeers('r12'.split('')));
   const url = await startPostgres(rig, 1);
   rig.start(['redis-server', '--bind', '127.0.0.1', '--port', getPort(redis), '--save', '']);
   for (const address of servers) {

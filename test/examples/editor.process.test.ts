@@ -39,7 +39,7 @@ it(
   { timeout: 240_000 },
   async (context) => {
     const chromium = chromiumFor(context);
-    const [site, ...addresses] = Object.values(await freePeers([...'pabc123456']));
+    const [site, ...addresses] = Object.values(await freePeers('pabc123456'.split('')));
     const [nodes, servers] = [addresses.slice(0, 3), addresses.slice(3)];
     const folder = mkdtempSync(join(tmpdir(), 'decoraft-editor-'));
     const processes = new Processes(nodes, `http://${site}`);
@@ -136,5 +136,8 @@ it(
     const again = await open('ada');
     await again.see('.cm-content', secret.trim());
     expect((await again.readText()).replace(secret, '')).toBe(text);
+
+    await again.page.send('Input.insertText', { text: 'A long paste. '.repeat(10_000) });
+    await again.see('output', 'Saved');
   },
 );

@@ -43,7 +43,7 @@ export interface ClassProofs {
 
 /** @param methods For each class of the program, its commands and queries. */
 export function proveClasses(
-  { classes, modules }: CompiledProgram,
+  { classes, modules }: Pick<CompiledProgram, 'classes' | 'modules'>,
   methods: readonly (readonly ProvedMethod[])[],
 ): readonly ClassProofs[] {
   const code = new ReleasedCode(modules);

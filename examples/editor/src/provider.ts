@@ -59,7 +59,8 @@ export class Provider {
   /** A gap repairs most failures. This covers the others, such as a timeout. */
   readonly #fail = (error: unknown): void => {
     this.onSaved(0, error);
-    this.#retry ??= setTimeout(() => {
+    if (this.#retry) return;
+    this.#retry = setTimeout(() => {
       this.#retry = undefined;
       if (this.#stop?.status.kind === 'live') this.#track(this.#sync());
     }, 1_000);

@@ -51,10 +51,15 @@ export class Room {
 
   /** Resolves when the update is durable. One command stores all updates of an interval. */
   save(update: Uint8Array): Promise<unknown> {
-    if (this.#log!.bytes + update.length > MAX_BYTES)
-      throw new DecoraftError('InvalidArgument', 'the document is full');
+    const log = this.#log!;
+    // Decoding comes first, because Yjs applies a damaged update in part.
+    if (Y.decodeUpdate(update).structs.length > 0 && log.bytes + update.length > MAX_BYTES) {
+      Object.assign(log, { rows: Infinity, bytes: Y.encodeStateAsUpdate(this.ydoc).length });
+      if (log.bytes + update.length > MAX_BYTES)
+        throw new DecoraftError('InvalidArgument', 'the document is full');
+    }
     Y.applyUpdate(this.ydoc, update);
-    this.#log!.bytes += update.length;
+    log.bytes += update.length;
     if (this.#unsaved.push(update) > 1) return this.#saved;
     const delay = new Promise((resolve) =>
       setTimeout(resolve, SAVE_INTERVAL_MS - (Date.now() % SAVE_INTERVAL_MS)),

@@ -4,7 +4,7 @@ import { startNode } from 'decoraft/server';
 import { ShardRing } from 'decoraft/sharding';
 import { Rooms } from './generated/operations.js';
 
-const { DECORAFT_ADDRESSES = '', DECORAFT_SECRET: secret, PAGE_ORIGIN, PUBLIC_URL } = process.env;
+const { DECORAFT_ADDRESSES = '', DECORAFT_SECRET: secret, PAGE_ORIGIN = '', PUBLIC_URL } = process.env;
 
 /** A document is compacted above `maxRows`, and leaves a server that has been silent for `timeoutMs`. */
 export async function startServer(
@@ -13,11 +13,9 @@ export async function startServer(
 ): Promise<void> {
   const ring = await ShardRing.open(cluster, { group: 'rooms', members: 'online' });
   const rooms = new Rooms(cluster, ring, maxRows);
-  const server = await startNode({
-    machines: false,
-    services: { rooms },
-    origins: PAGE_ORIGIN?.split(',') ?? [],
-  });
+  // A page may send a whole document. The simulation has no users, and so no quotas.
+  const access = secret ? { origins: PAGE_ORIGIN.split(','), quotas: { argumentBytes: 1_100_000 } } : {};
+  const server = await startNode({ machines: false, services: { rooms }, ...access });
   server.health?.set('', 'not-serving');
   const address = PUBLIC_URL ?? server.address;
   rooms.member = await Member.join(cluster, { id: address, address, groups: ['rooms'], timeoutMs });

@@ -21,7 +21,7 @@ async function readStored(client: Cluster, timeoutMs: number): Promise<string> {
   const ydoc = new Y.Doc();
   const stored = createAppClient(client, { timeoutMs }).documents.get(NAME);
   for (const update of await stored.read()) Y.applyUpdate(ydoc, update);
-  return ydoc.getText().toString();
+  return ydoc.getText().toJSON();
 }
 
 export default function createOptions(): SimulationOptions {
@@ -69,7 +69,7 @@ export default function createOptions(): SimulationOptions {
         editor.words.every((word) => acknowledged.has(word)),
         `${name} has unsaved words`,
       );
-      assert.equal(editor.ydoc.getText().toString(), await readStored(client, 10_000));
+      assert.equal(editor.ydoc.getText().toJSON(), await readStored(client, 10_000));
       await editor.stop();
     },
   };

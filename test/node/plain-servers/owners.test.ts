@@ -110,6 +110,25 @@ describe('a node that follows a function', () => {
     expect([(await listen()).seen, two.countStreams()]).toEqual([[], 1]);
   });
 
+  it('does not mistake the wait for an owner for a backlog of events', async () => {
+    const { listen, moveKey, one, two, world } = await start();
+    one.rooms.decide = () => Promise.reject(notOwner());
+    world.clock.after(5_000, moveKey);
+    const { seen } = await listen();
+    two.rooms.onGuarded('a').notify(1);
+    await world.pass(20);
+    expect(seen).toEqual([1]);
+  });
+
+  it('fails a call with the permanent error of a slow function', async () => {
+    const { directory, rooms, world } = await start();
+    const refusal = new DecoraftError('PermissionDenied', 'not yours');
+    directory.answer = () => new Promise((_, reject) => world.clock.after(3_000, () => reject(refusal)));
+    expect(await world.during(getCode(rooms.wait()))).toBe('PermissionDenied');
+    directory.answer = async () => 'one:1';
+    expect(await world.during(rooms.wait())).toBe('done');
+  });
+
   it('fails a call whose method is not the owner, and then moves the callbacks', async () => {
     const { listen, moveKey, one, rooms, runs, world } = await start();
     const { seen } = await listen();
@@ -269,14 +288,18 @@ describe('ring.whileOwned', () => {
     const { address, first, join, ring, world } = await startRing();
     const page = await world.connect({ token: 'ada' }, [address]);
     const gaps = KEYS.map(() => 0);
+    const causes = new Set<string>();
     for (const [at, key] of KEYS.entries()) {
       const { rooms } = createAppClient(page.node(async () => ring.node(key).address));
-      (await world.during(rooms.onGuarded(key, () => undefined))).onGap(() => gaps[at]!++);
+      (await world.during(rooms.onGuarded(key, () => undefined))).onGap(
+        ({ message }) => (gaps[at]!++, causes.add(message)),
+      );
     }
     const second = await join('second');
     await world.pass(600);
     const moved = KEYS.map((key) => Number(ring.ownerOf(key).owner === 'second'));
     expect([gaps, second.countStreams()]).toEqual([moved, moved.filter(Boolean).length]);
+    expect([...causes]).toEqual([expect.stringContaining('because the key has moved')]);
     await world.during(first.member.close());
     await world.during(first.server.close());
     await world.pass(1_100);

@@ -46,7 +46,7 @@ async function open(): Promise<void> {
     yCollab(ydoc.getText(), awareness),
   ];
   const view = new EditorView({
-    doc: ydoc.getText().toString(),
+    doc: ydoc.getText().toJSON(),
     extensions,
     parent: document.querySelector('main')!,
   });

@@ -121,6 +121,7 @@ export class SubjectLog {
     this.#append({ kind: 'subscribe', origin: this.#nextOrigin(), ...subscription });
   }
 
+  // oxlint-disable-next-line typescript/no-explicit-any -- The class only exists while the test runs.
   get fields(): Record<string, any> {
     return getRawInstance(this.replica, 'things', this.#key) as never;
   }

@@ -18,6 +18,9 @@ const MAX_WAIT_MS = 1_000;
 /** A question that follows the previous one after this time needs no backoff. */
 const CALM_MS = 2_000;
 
+const createLateError = (): DecoraftError => new DecoraftError('Unavailable', 'no answer yet');
+const isPermanent = (thrown: unknown): boolean => thrown instanceof DecoraftError && !isTemporary(thrown);
+
 /** Remembers the address that a function of the application has returned, until there is a reason to doubt it. */
 export class AskedOwner implements ServerLocator {
   readonly #locate: () => Promise<string> | string;
@@ -28,6 +31,8 @@ export class AskedOwner implements ServerLocator {
   /** The route of the calls since the last answer. After its loss, the address may lead to a restarted server. */
   #route: Route | undefined;
   #asking: Promise<DecoraftError | undefined> | undefined;
+  /** Rejects with the first permanent error of the questions that are still open. */
+  #failed: PromiseWithResolvers<never> | undefined;
   /** Questions are numbered, so that a late answer never replaces that of a later question. */
   #askedCount = 0;
   #answeredCount = 0;
@@ -78,14 +83,28 @@ export class AskedOwner implements ServerLocator {
 
   async #askOnce(): Promise<DecoraftError | undefined> {
     const { clock, closed, random } = this.#ports;
-    if (clock.monotonicMs() - this.#askedMs > CALM_MS) this.#calmCount = this.#askedCount;
+    if (clock.monotonicMs() - this.#askedMs > CALM_MS) {
+      this.#calmCount = this.#askedCount;
+      this.#failed = undefined;
+    }
     const repeats = this.#askedCount - this.#calmCount;
     if (repeats > 0) await sleep(clock, backoff(repeats - 1, OWNER_BACKOFF, random), closed);
     closed.throwIfAborted();
     this.#askedMs = clock.monotonicMs();
-    const createError = () => new DecoraftError('Unavailable', 'no answer yet');
+    const question = this.#receive(++this.#askedCount);
+    // A slow function fails after its own wait has ended, so its permanent error ends a later wait.
+    const failed = (this.#failed ??= Promise.withResolvers<never>());
+    failed.promise.catch(() => undefined);
+    question.catch((thrown: unknown) => isPermanent(thrown) && failed.reject(thrown));
     try {
-      await withTimeout(clock, MAX_WAIT_MS, this.#receive(++this.#askedCount), createError, closed);
+      await withTimeout(
+        clock,
+        MAX_WAIT_MS,
+        Promise.race([question, failed.promise]),
+        createLateError,
+        closed,
+      );
+      this.#failed = undefined;
       return undefined;
     } catch (thrown) {
       const { code, data } = DecoraftError.from(thrown);
@@ -95,7 +114,10 @@ export class AskedOwner implements ServerLocator {
         cause: thrown,
         ...(code === 'CommandRejected' && { data }),
       });
-      if (thrown instanceof DecoraftError && !isTemporary(thrown)) throw error;
+      if (isPermanent(thrown)) {
+        this.#failed = undefined;
+        throw error;
+      }
       // While nobody answers, the last owner is the best guess. Its server refuses the call if that is wrong.
       this.#isTrusted = this.#address !== undefined;
       return this.#isTrusted ? undefined : error;

@@ -182,7 +182,8 @@ export class ServiceCalls implements ServiceCaller {
       checkCallOptions(options);
       return this.#options.run(createRequest('subscription', call, others), (request, resolvers, epoch) => {
         const { timeoutMs = DEFAULT_TIMEOUT_MS } = request.options;
-        const open = (ended: AbortSignal) => this.#stream(call, request, ended, decodeReceivedBatch);
+        const open = (ended: AbortSignal, onSend: () => void) =>
+          this.#stream(call, request, ended, decodeReceivedBatch, onSend);
         settleWith(resolvers, feed.start({ open, reset: epoch.ended, timeoutMs }));
       });
     };
@@ -210,6 +211,7 @@ export class ServiceCalls implements ServiceCaller {
     request: ClientRequest,
     signal: AbortSignal,
     decode: (payload: Uint8Array) => Item,
+    onSend?: () => void,
   ): Promise<AsyncIterable<Item>> {
     const { clock, contracts, locator } = this.#options;
     // Subscribing twice is harmless. A subscription's time limit only covers its start: see `EventFeed`.
@@ -232,6 +234,7 @@ export class ServiceCalls implements ServiceCaller {
         const options = { timeoutMs: leftMs, signal: watch?.start(route) ?? signal, metadata, isRepeatable };
         routes.push(route);
         request.onSend?.(route.address);
+        onSend?.();
         channel.expectResponse();
         return source
           ? channel.bidirectionalStream(service, method, bytes, source.encode(args), options)

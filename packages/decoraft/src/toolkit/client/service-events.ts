@@ -49,8 +49,8 @@ export function decodeReceivedBatch(payload: Uint8Array): ReceivedBatch {
 }
 
 interface Attempt {
-  /** Requests the stream, which must end when the signal aborts. */
-  readonly open: (ended: AbortSignal) => Promise<AsyncIterable<ReceivedBatch>>;
+  /** Requests the stream, which must end when the signal aborts. Calls `onSend` for each server that it tries. */
+  readonly open: (ended: AbortSignal, onSend: () => void) => Promise<AsyncIterable<ReceivedBatch>>;
   /** Aborts when the connection's user or cluster changes: see `Epoch.ended`. */
   readonly reset: AbortSignal;
   /** Limits the wait for the server's confirmation. */
@@ -86,8 +86,8 @@ export class EventFeed implements SubscriptionFeed {
     };
     void subscription.ended.then(stop);
     const confirm = async (): Promise<AsyncIterable<ReceivedBatch>> => {
-      const batches = await open(ended.signal);
-      const requestedMs = clock.monotonicMs();
+      let requestedMs = 0;
+      const batches = await open(ended.signal, () => (requestedMs = clock.monotonicMs()));
       const first = await batches[Symbol.asyncIterator]().next();
       if (first.done) throw new DecoraftError('Unavailable', `${what}: the server has ended the stream`);
       this.#measure(first.value, Math.min(clock.monotonicMs(), requestedMs + MAX_LATENCY_MS));

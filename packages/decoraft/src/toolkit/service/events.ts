@@ -1,5 +1,5 @@
 /** The `@sub` fields of services. Each subscription is one stream of the RPC layer, and ends with it. */
-import { createRefusal, DecoraftError, onAbort } from '../base/index.js';
+import { createRefusal, DecoraftError, getDetail, onAbort } from '../base/index.js';
 import { canonicalKey, createSlowSubscriberError, encodeEventBatch } from '../protocol/index.js';
 import type { CallContext } from '../rpc/index.js';
 import { type Subscriber, Topic } from './topic.js';
@@ -118,7 +118,11 @@ class SubscriptionStream implements AsyncIterator<Uint8Array, undefined>, Subscr
     const until: unknown = (verdict as { until?: unknown } | undefined)?.until;
     if (until instanceof AbortSignal) {
       const message = `the signal that admit() of ${where} returned has aborted; subscribe again`;
-      const stopListening = onAbort(until, () => this.#fail(createRefusal('Unavailable', message)));
+      const getError = () =>
+        getDetail(until.reason, 'isNotOwner')
+          ? (until.reason as DecoraftError)
+          : createRefusal('Unavailable', message);
+      const stopListening = onAbort(until, () => this.#fail(getError()));
       onAbort(signal, stopListening);
     } else if (verdict !== true) {
       const message = `${JSON.stringify(principal.id)} may not subscribe to ${where} with these parameters: its admit() refused it`;

@@ -44,6 +44,27 @@ test('messages arrive whole and in order, and parts wait for the window', async 
   await fc.assert(property, { numRuns: 30 });
 });
 
+test.each([4_001, 32_757, 32_758, 2 * 32_755 - 11, 2 * 32_755 - 10, 150_000])(
+  'a shared payload of %d bytes is sent like a message of its own, but is not copied',
+  (bytes) => {
+    const message = createMessage(11 + bytes);
+    const [copying, sharing] = [createSender(), createSender(0)];
+    const sendJoined = (head: Uint8Array, body: Uint8Array) => {
+      expect(body.buffer).toBe(message.buffer);
+      sharing.connection.send(new Uint8Array(Buffer.concat([head, body])));
+    };
+    Object.assign(sharing.connection, { sendJoined });
+    copying.sender.send(message);
+    sharing.sender.sendShared(message.slice(0, 11), message.subarray(11));
+    for (const { sender } of [copying, sharing]) sender.send(createMessage(9));
+    sharing.sender.sendQueued(Infinity);
+    expect(sharing.sender.queuedBytes).toBe(0);
+    expect(sharing.sent.map((one, at) => Buffer.compare(one, copying.sent[at]!))).toEqual(
+      copying.sent.map(() => 0),
+    );
+  },
+);
+
 test('a lost part is noticed', () => {
   const { sender, sent } = createSender();
   sender.send(createMessage(100_000));
