@@ -82,7 +82,7 @@ export function reachOwner(locator: ServerLocator, ports: OwnerPorts, search: Ow
   const dial = async (address: string): Promise<Route | undefined> => {
     const createError = () => new DecoraftError('Unavailable', `${address} does not respond`);
     try {
-      // The dial goes on after this time, but the key may have moved meanwhile.
+      // The dial continues after this time, but the key may have moved meanwhile.
       const route = await withTimeout(
         clock,
         OWNER_BACKOFF.maxMs,
