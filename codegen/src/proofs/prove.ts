@@ -94,8 +94,12 @@ function prove(code: ReleasedCode, facts: Facts, { kind, takesOnlyPrimitives }: 
  */
 function findDisguisedFunction(code: ReleasedCode, facts: Facts): ts.Node | undefined {
   if (!facts.mayHoldFunction) return undefined;
+  // A page has a property `next`. Only `flatMap`, or a change of an iterator, can lead to its call.
+  const mayIterate = facts.changed.length > 0 || facts.calledNames.has('flatMap');
   const isCalled = (name: string | undefined): boolean =>
-    name === undefined || facts.calledNames.has(name) || IMPLICIT_NAMES.has(name);
+    name === undefined ||
+    facts.calledNames.has(name) ||
+    (IMPLICIT_NAMES.has(name) && (name !== 'next' || mayIterate));
   return facts.assignedProperties.find(({ name, value }) => isCalled(name) && !isNewValue(code, facts, value))
     ?.node;
 }

@@ -24,6 +24,7 @@ describe.each([false, true])('with legacy decorators: %s', (hasLegacyDecorators)
       'const counts = {}; for (const { n } of this.list) counts[n] = (counts[n] ?? 0) + 1; return counts;',
       'const seen = new Set(); for (let at = 0; at < 3; at++) seen.add(this.list[at].n); return seen;',
       'return Object.fromEntries(this.byId);',
+      'const { next } = this.rows.page({ limit: 1 }); return { next };',
       'return Object.groupBy(this.list, ({ n }) => n);',
       'const { list, first } = this; return list.indexOf(first) + this.#count() + double(this.helper(first));',
       'return this.list.some(({ tags }) => NAME.test(tags[0])) ? Level.High : Math.min(...this.ids);',
@@ -54,6 +55,9 @@ describe.each([false, true])('with legacy decorators: %s', (hasLegacyDecorators)
 });
 
 it.each<[string, SubjectOptions]>([
+  ['return this.list.values().flatMap(() => ({ next: this.rows.clear })).next();', {}],
+  ['return [...this.list.values().flatMap(() => ({ next: this.rows.clear }))];', {}],
+  ['return [...Object.assign(this.list.values().map(Number), { next: this.rows.clear })];', {}],
   [
     'return this.#sum();',
     {
@@ -68,7 +72,7 @@ it.each<[string, SubjectOptions]>([
       class Marked extends Same { n = 99; }`,
     },
   ],
-])('%s is not proved, because it writes', (body, options) => {
+])('%s is not proved, because it may write', (body, options) => {
   expect(compileSubject(toMethods('qry', [body]), options).obstacles.size).toBe(1);
 });
 
