@@ -19,6 +19,7 @@ export class Rooms extends RpcService {
     this.#open = (name) => {
       const room = new Room(documents.get(name), ring.whileOwned(name, this.member), maxRows);
       room.closed.addEventListener('abort', () => this.#rooms.delete(name));
+      this.#rooms.set(name, room);
       return room;
     };
   }
@@ -26,7 +27,7 @@ export class Rooms extends RpcService {
   @sub onUpdate = event<(name: string) => { isCursor: boolean; update: Uint8Array }>({
     admit: async (name) => {
       const { principal, signal } = this.context;
-      return { until: await this.#rooms.getOrInsertComputed(name, this.#open).enter(principal.id, signal) };
+      return { until: await (this.#rooms.get(name) ?? this.#open(name)).enter(principal.id, signal) };
     },
   });
 

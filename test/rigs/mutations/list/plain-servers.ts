@@ -26,7 +26,7 @@ export const PLAIN_SERVERS: readonly Mutation[] = [
     ...EVENTS,
     name: 'plain servers: a withdrawn subscription continues',
     title: 'are checked again',
-    find: "this.#fail(createRefusal('Unavailable', message))",
+    find: 'this.#fail(getError())',
     replace: 'undefined',
   },
   {
