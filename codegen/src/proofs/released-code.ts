@@ -32,7 +32,7 @@ interface ParsedModule {
 }
 
 const OWN_VARIABLE = /^\$\$module\.variable\((.*)\)$/;
-const DECORAFT_EXPORT = /^\{ value: require\("decoraft"\)\["(\w+)"\] \}$/;
+const TOOLKIT_EXPORT = /^\{ value: require\("decoraft"\)\["(\w+)"\] \}$/;
 const FOREIGN: Meaning = { kind: 'foreign' };
 
 export class ReleasedCode {
@@ -99,7 +99,7 @@ export class ReleasedCode {
   #resolveVariable(variable: ts.Identifier): Meaning {
     const declaration = this.#findSymbol(variable)?.valueDeclaration as ts.VariableDeclaration | undefined;
     const text = declaration?.initializer?.getText() ?? '';
-    const [, exported] = DECORAFT_EXPORT.exec(text) ?? [];
+    const [, exported] = TOOLKIT_EXPORT.exec(text) ?? [];
     if (exported) return { kind: 'built-in', name: `decoraft.${exported}` };
     const [, names] = OWN_VARIABLE.exec(text) ?? [];
     if (!names) return FOREIGN;
