@@ -21,7 +21,7 @@ export interface Assignment {
   readonly value: ts.Node | undefined;
 }
 
-/** All that a method may do, together with the functions that it may call. The order of its steps is unknown. */
+/** The possible operations of a method and of the functions that it may call. Their order is unknown. */
 export class Facts {
   /** See `MethodProof.members`. */
   readonly members = new Map<string, number>();

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { createServer, type Plugin, type ViteDevServer } from 'vite';
 import type { Processes } from './processes.js';
 
-/** Serves the page, and signs anybody in under any name. In production, your backend knows the user. */
+/** Serves the page, and issues a token for any name. In production, your backend knows the user. */
 export async function servePage(port: number, { nodes, secret }: Processes): Promise<ViteDevServer> {
   const login: Plugin = {
     name: 'login',

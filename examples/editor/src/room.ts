@@ -8,7 +8,7 @@ const SAVE_INTERVAL_MS = 1_000;
 /** A document must fit into one row. */
 const MAX_BYTES = 1_000_000;
 
-/** A document in the memory of its owner. Closes with the ownership, after a failed save, and behind its last guest. */
+/** A document in the memory of its owner. Closes if the key is lost, a save fails, or its last guest leaves. */
 export class Room {
   readonly ydoc: Y.Doc = new Y.Doc();
   readonly closed: AbortSignal;

@@ -2,7 +2,7 @@ import { DecoraftError } from '../../toolkit/base/index.js';
 import type { Member } from '../membership/index.js';
 import { getSlot, type HashRing } from './ring.js';
 
-/** The code is that of a passing failure, so that a client asks for the owner again, and a callback subscribes again. */
+/** The code is that of a passing failure, so that a client locates the owner again, and a callback subscribes again. */
 export function createNotOwnerError(reason: string): DecoraftError {
   const message = `this server is not the owner of the key, because ${reason}; call its present owner`;
   return new DecoraftError('Unavailable', message, { data: { isNotOwner: true } });

@@ -69,7 +69,7 @@ export class AskedOwner implements ServerLocator {
   doubt(address: string): void {
     if (address !== this.#address) return;
     this.#isTrusted = false;
-    // A subscription makes no call that would ask. A permanent error reaches the next call, which asks again.
+    // A subscription makes no call, so its owner is located now. After a permanent error, the next call tries again.
     if (this.#listeners.size > 0) this.ask().catch(() => undefined);
   }
 
@@ -118,7 +118,7 @@ export class AskedOwner implements ServerLocator {
         this.#failed = undefined;
         throw error;
       }
-      // While nobody answers, the last owner is the best guess. Its server refuses the call if that is wrong.
+      // While the function fails, the last owner is the best guess. Its server refuses the call if that is wrong.
       this.#isTrusted = this.#address !== undefined;
       return this.#isTrusted ? undefined : error;
     }

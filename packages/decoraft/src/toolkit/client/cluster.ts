@@ -370,8 +370,8 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
    * Returns one node or plain server, to call its own instances of the services. Pass it to the generated
    * `createAppClient`. Its socket opens at the first call, with the credentials of this connection.
    *
-   * With a function, such as `() => directory.locate(document)`, the node follows the owner of a key. It asks at the
-   * first call, and remembers the answer, so keep the node. It asks again, with backoff, if the server is lost, is silent
+   * With a function, such as `() => directory.locate(document)`, the node follows the owner of a key. It calls the function before the
+   * first call, and remembers the answer, so keep the node. It calls it again, with backoff, if the server is lost, is silent
    * for 2 s, ends a subscription, or says that it is not the owner. Callbacks then subscribe at the new owner, and
    * report a gap. A call that has not run is repeated there until its `timeoutMs`, in any order. A permanent error of
    * the function, such as `PermissionDenied`, fails the calls that wait for it.

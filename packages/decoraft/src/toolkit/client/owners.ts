@@ -6,17 +6,16 @@
  */
 import {
   backoff,
-  type Clock,
   DecoraftError,
   getErrorMessageWithoutCode,
   hasCode,
   onAbort,
-  type Random,
   sleep,
   type StopListening,
   withTimeout,
 } from '../base/index.js';
 import type { NodeRouter, Route } from './connection/nodes.js';
+import type { RetryPorts } from './connection/retry.js';
 
 /** The delays between the attempts of a call, and between the questions for its owner. */
 export const OWNER_BACKOFF = { baseMs: 50, maxMs: 500 } as const;
@@ -41,12 +40,8 @@ export interface ServerLocator {
   doubt?(address: string): void;
 }
 
-export interface OwnerPorts {
-  readonly clock: Clock;
-  readonly random: Random;
+export interface OwnerPorts extends RetryPorts {
   readonly nodes: NodeRouter;
-  /** Aborted when the connection is closed. */
-  readonly closed: AbortSignal;
 }
 
 /** The wait of one call for its owner. */
